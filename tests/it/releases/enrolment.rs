@@ -23,6 +23,8 @@ fn released_machines_keep_their_logins_and_admit_a_new_one() {
         for (id, line) in [(1, "init"), (2, &join)] {
             machines.done(id, "wait-ready");
             assert_eq!(machines.done(id, "exec ACL WHOAMI").trim(), format!("warlock-root-n{id}"));
+            // The release has not stored its token, and a new one is a change.
+            assert_eq!(machines.enrol(id, line)["changed"], line == "init");
             let again = machines.enrol(id, line);
             assert_eq!((&again["seat"], &again["changed"]), (&"voter".into(), &false.into()));
         }

@@ -112,8 +112,10 @@ pub(super) async fn undo(
 /// Has `warlockd` write the data from before the flush into a temporary RDB file.
 fn rebuild(request: &Undo, slot: u64, cluster_id: &str, output: &Output) -> Result<File, Failure> {
     let failed = |why: &dyn fmt::Display| {
-        Failure::new(ErrorCode::DataDirUnusable, format!("cannot read the data before the flush: {why}")).advise(
-            "Run the command with sudo on a node that has the flush, with room in TMPDIR. --config or --data-dir names another node.",
+        let message = format!("cannot read the data before the flush: {why}");
+        Failure::new(ErrorCode::DataDirUnusable, message).advise(
+            "Run the command with sudo on a node that has the flush, with room in TMPDIR. \
+             --config or --data-dir names another node.",
         )
     };
     let mut command = Command::new(warlockd());
@@ -177,7 +179,8 @@ fn confirm(
     );
     let returns = (is_repeated && !is_resumed) || *is_restarted;
     if returns {
-        text += "warning: this flush has been undone before. Keys that were deleted since then would return.\n";
+        text += "warning: this flush has been undone before. Keys that were deleted since then \
+                 would return.\n";
     }
     if output.can_ask && !request.yes {
         return output
@@ -185,7 +188,13 @@ fn confirm(
             .then_some(())
             .ok_or(Failure::new(ErrorCode::NotConfirmed, "nothing was changed"));
     }
-    let object = json!({ "keys": keys, "locks": locks, "existing": existing, "resumed": is_resumed, "repeated": returns });
+    let object = json!({
+        "keys": keys,
+        "locks": locks,
+        "existing": existing,
+        "resumed": is_resumed,
+        "repeated": returns,
+    });
     output.remark(text.trim_end(), &object);
     let next = match (request.yes, returns && !request.again) {
         (true, false) => return Ok(()),

@@ -143,6 +143,6 @@ pub(super) fn refuse_full(replies: &[Value]) -> Result<(), Failure> {
     Err(Failure {
         code: ErrorCode::OutOfMemory,
         message: format!("the cluster is full: {}", String::from_utf8_lossy(text)),
-        next: "Raise backend.memory_max or the quota, or free disk space, and run the command again.",
+        next: "Raise backend.memory_max or the quota, or free disk space, and run it again.",
     })
 }

@@ -46,7 +46,8 @@ pub(crate) fn export(
     let flushed = flushed.map_err(|error| format!("data_dir = {path}: {error}"))?;
     if !flushed.is_exact {
         report(
-            "warning: the log does not show the flush, as when a script calls it. Writes in its own slot are left out",
+            "warning: the log does not show the flush, as when a script calls it. Writes in its \
+             own slot are left out",
         );
     }
     let mut out = BufWriter::new(out);

@@ -66,7 +66,7 @@ pub(crate) enum Refusal {
          it is permanently stopped, add --force"
     )]
     MayRun(HandshakeError),
-    #[error("{} lacks the key of the backup's CA. To make a new CA, leave --ca-key out", .0.display())]
+    #[error("{} lacks the key of the backup's CA. For a new CA, omit --ca-key", .0.display())]
     OtherKey(PathBuf),
     #[error("the cluster of the backup had no built-in CA: restore it with `warlockd restore`")]
     Unsecured,

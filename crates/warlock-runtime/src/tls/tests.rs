@@ -135,7 +135,7 @@ fn a_rotation_takes_effect_as_soon_as_it_is_applied() {
     file_becomes(&new.pem);
     let days: Vec<_> = node.certificates.seconds_left();
     let days: Vec<_> = days.iter().map(|(kind, left)| (*kind, (left / 86400.0).round())).collect();
-    assert_eq!(days, [("node", 90.0), ("ca", 3653.0)]);
+    assert_eq!(days, [("node", 90.0), ("ca", 3653.0), ("client", 0.0)]);
 }
 
 #[test]

@@ -290,6 +290,6 @@ fn occupied(data_dir: &Path, with: &str) -> Failure {
     Failure::new(ErrorCode::DataDirUnusable, message).advise(MOVE_ASIDE)
 }
 
-const MOVE_ASIDE: &str = "If you no longer need that data, `join --yes` or `init --restore` sets it \
-                          aside. Or run `sudo systemctl stop warlockd`, move the directory aside, \
-                          and run this command again.";
+const MOVE_ASIDE: &str = "If you no longer need that data, `join --yes` or `init --restore` sets \
+                          it aside. Or run `sudo systemctl stop warlockd`, move the directory \
+                          aside, and run this command again.";

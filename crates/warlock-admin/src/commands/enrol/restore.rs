@@ -16,7 +16,8 @@ use crate::machine::settings::{Found, NodeSettings, SharedSettings, Written, che
 use crate::machine::{root_user, write_file};
 use crate::output::failure::Failure;
 
-const STOP_HOLDERS: &str = "Writes after the backup are lost, and their locks are granted again: stop all lock holders first.";
+const STOP_HOLDERS: &str = "Writes after the backup are lost, and their locks are granted \
+                            again: stop all lock holders first.";
 
 pub(super) async fn restore(
     enrolment: &Enrolment,
