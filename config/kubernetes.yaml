@@ -104,10 +104,10 @@ spec:
               exec warlockd
               --node_id $((${HOSTNAME##*-} + 1))
               --cluster.initial_members 1=warlock-0.warlock-nodes:7379,2=warlock-1.warlock-nodes:7379,3=warlock-2.warlock-nodes:7379
-              --client.listen 0.0.0.0:6379
+              --client.listen '[::]:6379'
               --client.advertise $HOSTNAME.warlock-nodes.$NAMESPACE.svc.cluster.local:6379
-              --peer.listen 0.0.0.0:7379
-              --http.listen 0.0.0.0:9379
+              --peer.listen '[::]:7379'
+              --http.listen '[::]:9379'
               --tls.names warlock,warlock.$NAMESPACE,warlock.$NAMESPACE.svc,warlock.$NAMESPACE.svc.cluster.local
               --security.protected on
               --data_dir /var/lib/warlock/data

@@ -144,5 +144,5 @@ podDisruptionBudget:
   # Lets Kubernetes evict only one node at a time.
   enabled: true
 
-# Further flags of warlockd, such as --client.role=master. They replace those of the chart.
+# Further flags of warlockd, such as --client.role=standalone. They replace the chart's own.
 extraFlags: []

@@ -41,7 +41,7 @@ def converse(address, protocol):
         check(str(error), "value is not an integer or out of range")
     else:
         raise AssertionError("INCR of a word must fail")
-    check(client.info("server")["redis_version"], "7.4.0")
+    check(client.info("server")["redis_version"], "8.4.0")
     check(client.delete(key), 1)
     client.close()
 

@@ -16,10 +16,10 @@
 {{- else }}
 --cluster.initial_members {{ join "," $members }}
 {{- end }}
---client.listen 0.0.0.0:6379
+--client.listen '[::]:6379'
 --client.advertise $HOSTNAME.{{ $name }}-nodes.$NAMESPACE.svc.{{ $domain }}:6379
---peer.listen 0.0.0.0:7379
---http.listen 0.0.0.0:9379
+--peer.listen '[::]:7379'
+--http.listen '[::]:9379'
 {{- if not .Values.tls.secretName }}
 --tls.names {{ $services }}{{ range .Values.tls.names }},{{ squote . }}{{ end }}
 {{- end }}
@@ -43,10 +43,10 @@
 {{- end }}
 {{- end }}
 {{- if (.Values.etcd).enabled }}
---etcd.listen 0.0.0.0:2379
+--etcd.listen '[::]:2379'
 {{- end }}
 {{- if .Values.gateway.enabled }}
---gateway.listen 0.0.0.0:8379
+--gateway.listen '[::]:8379'
 --gateway.hosts {{ $services }}{{ range .Values.gateway.hosts }},{{ squote . }}{{ end }}
 {{- with .Values.gateway.origins }}
 --gateway.origins {{ join "," . | squote }}

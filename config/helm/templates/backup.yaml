@@ -18,7 +18,7 @@ spec:
 {{ end -}}
 {{- $command := list "warlock-admin" (printf "--addr=%s:6379" $name) -}}
 {{- $command = concat $command (list "--credentials=/etc/warlock/backup/credentials" "--timeout=60m") -}}
-{{- $command = concat $command (list "backup" "/backups" (printf "--keep=%d" (int .Values.backup.keep))) -}}
+{{- $command = concat $command (list "backup" "/backups" (printf "--keep=%d" (int (default 14 .Values.backup.keep)))) -}}
 {{- $secret := .Values.backup.secretName | default (print $name "-backup") -}}
 apiVersion: batch/v1
 kind: CronJob

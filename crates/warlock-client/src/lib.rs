@@ -131,6 +131,7 @@ pub mod internal {
     pub use crate::login::address::{Address, is_socket_path};
     pub use crate::login::records;
     pub use crate::login::tls::{AUTHORITY_NAME, BUILT_IN_ALPN, Tls};
+    pub use crate::names::connect;
 }
 
 /// Compiles the example of the README.

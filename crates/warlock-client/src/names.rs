@@ -1,23 +1,119 @@
-//! Connects to a name that may have the addresses of several nodes.
+//! Connects to a host name, for clients, nodes and tools.
 //!
-//! A node that hangs still accepts connections, so an address counts only once it has greeted.
+//! The look-up does not count towards the time for a connection, and the addresses are tried side
+//! by side. While the name servers are slow or down, a name keeps its last addresses.
 
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use std::{io, thread};
 
-use tokio::net::lookup_host;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::connection::Alarm;
 use crate::limits::MEMBERS_MAX;
 use crate::login::address::is_socket_path;
 
-/// How long an address is tried before the next one is tried as well.
+/// How long an address is tried before the next one is tried as well, and how long a look-up may
+/// take before the last addresses are used.
 const HEAD_START_MAX: Duration = Duration::from_millis(250);
 
-/// The first success of `open` at an address of `node`. Each `turn` begins at another address, so
-/// that a client can leave a node that greets but does not serve.
+/// The names that a process remembers.
+const NAMES_MAX: usize = 1024;
+
+static NAMES: Mutex<BTreeMap<String, Name>> = Mutex::new(BTreeMap::new());
+
+#[derive(Default)]
+struct Name {
+    /// The result of the last successful look-up.
+    addresses: Vec<SocketAddr>,
+    /// The one of them that has last accepted a connection.
+    favourite: Option<SocketAddr>,
+    /// The error of the last look-up. The channel is open while that runs.
+    look_up: Option<watch::Receiver<Option<String>>>,
+}
+
+fn names() -> MutexGuard<'static, BTreeMap<String, Name>> {
+    NAMES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The addresses of `HOST:PORT`. Callers share one look-up, which `resolve` does on a thread.
+async fn addresses(
+    name: &str,
+    resolve: fn(&str) -> io::Result<Vec<SocketAddr>>,
+) -> io::Result<Vec<SocketAddr>> {
+    let (mut look_up, is_known) = {
+        let mut all = names();
+        if all.len() >= NAMES_MAX && !all.contains_key(name) {
+            all.pop_first();
+        }
+        let entry = all.entry(name.to_owned()).or_default();
+        let running = entry.look_up.take().filter(|it| it.has_changed().is_ok());
+        let look_up = running.map_or_else(|| begin(name.to_owned(), resolve), Ok)?;
+        (entry.look_up.insert(look_up).clone(), !entry.addresses.is_empty())
+    };
+    tokio::select! {
+        _ended = look_up.wait_for(|_| false) => {}
+        () = sleep(HEAD_START_MAX), if is_known => {}
+    }
+    let known = names().get(name).map(|it| it.addresses.clone()).filter(|it| !it.is_empty());
+    let why = look_up.borrow().clone();
+    known.ok_or_else(|| io::Error::other(why.as_deref().unwrap_or("its name has no address")))
+}
+
+fn begin(
+    name: String,
+    resolve: fn(&str) -> io::Result<Vec<SocketAddr>>,
+) -> io::Result<watch::Receiver<Option<String>>> {
+    let (error, receiver) = watch::channel(None);
+    thread::Builder::new().name("look-up".to_owned()).spawn(move || match resolve(&name) {
+        Ok(found) => names().entry(name).or_default().addresses = found,
+        Err(failure) => {
+            // Only the text tells silent name servers from a name that is gone.
+            let text = failure.to_string();
+            if !["Temporary", "Try again"].iter().any(|it| text.contains(it)) {
+                names().remove(&name);
+            }
+            error.send_replace(Some(text));
+        }
+    })?;
+    Ok(receiver)
+}
+
+fn ask_system(name: &str) -> io::Result<Vec<SocketAddr>> {
+    Ok(name.to_socket_addrs()?.take(MEMBERS_MAX).collect())
+}
+
+/// Connects to `HOST:PORT`. Each of its addresses has `patience`.
+///
+/// # Errors
+/// If no address accepts. The kind is `TimedOut` if one of them is silent.
+pub async fn connect(name: &str, patience: Duration) -> io::Result<TcpStream> {
+    let open = |address: SocketAddr| async move {
+        let connected = timeout(patience, TcpStream::connect(address)).await;
+        connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    };
+    if let Ok(address) = name.parse() {
+        return open(address).await;
+    }
+    let mut addresses = addresses(name, ask_system).await?;
+    let favourite = names().get(name).and_then(|it| it.favourite);
+    addresses.sort_by_key(|it| Some(*it) != favourite);
+    let stream = first_success(addresses, patience, open).await.map_err(|errors| {
+        let worst = errors.into_iter().max_by_key(|it| it.kind() == io::ErrorKind::TimedOut);
+        worst.unwrap_or_else(|| io::ErrorKind::Interrupted.into())
+    })?;
+    names().entry(name.to_owned()).and_modify(|it| it.favourite = stream.peer_addr().ok());
+    Ok(stream)
+}
+
+/// The first success of `open` at an address of `node`, which may name several nodes. One that
+/// hangs still accepts connections, so `open` includes the greeting. Each `turn` begins at another
+/// address, so that a client can leave a node that greets but does not serve.
 pub(crate) async fn open_any<T, F>(
     node: &str,
     turn: u64,
@@ -32,27 +128,75 @@ where
         return open(None).await;
     }
     let silence = format!("no answer within {patience:?}");
-    let found = alarm.watch(Instant::now() + patience, lookup_host(node), &silence).await?;
-    let mut addresses = Vec::from_iter(found.map_err(|it| it.to_string())?.take(MEMBERS_MAX));
-    let first = usize::try_from(turn).unwrap_or(0) % addresses.len().max(1);
+    let found = alarm.watch(Instant::now() + patience, addresses(node, ask_system), &silence);
+    let mut addresses = found.await?.map_err(|it| it.to_string())?;
+    let first = usize::try_from(turn).unwrap_or(0) % addresses.len();
     addresses.rotate_left(first);
+    first_success(addresses, patience, |it| open(Some(it))).await.map_err(|reasons| {
+        // What a node has said tells more than an address at which nothing listens.
+        let reason = reasons.into_iter().min_by_key(|it| it.contains("(os error "));
+        reason.unwrap_or_else(|| "the attempt was cancelled".to_owned())
+    })
+}
+
+async fn first_success<T, E, F>(
+    addresses: Vec<SocketAddr>,
+    patience: Duration,
+    open: impl Fn(SocketAddr) -> F,
+) -> Result<T, Vec<E>>
+where
+    T: Send + 'static,
+    E: Send + 'static,
+    F: Future<Output = Result<T, E>> + Send + 'static,
+{
     let (mut untried, mut attempts) = (addresses.into_iter(), JoinSet::new());
-    let mut reasons = Vec::new();
+    let mut errors = Vec::new();
     loop {
         if let Some(address) = untried.next() {
-            attempts.spawn(open(Some(address)));
+            attempts.spawn(open(address));
         }
         tokio::select! {
             ended = attempts.join_next() => match ended {
                 Some(Ok(Ok(opened))) => return Ok(opened),
-                Some(Ok(Err(reason))) => reasons.push(reason),
-                Some(Err(error)) => reasons.push(error.to_string()),
-                None => break,
+                Some(failed) => errors.extend(failed.ok().and_then(Result::err)),
+                None => return Err(errors),
             },
             () = sleep(HEAD_START_MAX.min(patience / 2)), if untried.len() > 0 => {}
         }
     }
-    // What a node has said tells more than an address at which nothing listens.
-    let reason = reasons.into_iter().min_by_key(|it| it.contains("(os error "));
-    Err(reason.unwrap_or_else(|| "its name has no address".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_name_keeps_its_addresses_while_its_servers_fail_or_hang() {
+        static ANSWER: Barrier = Barrier::new(2);
+        const OLD: ([u8; 4], u16) = ([192, 0, 2, 1], 1);
+        const NEW: ([u8; 4], u16) = ([192, 0, 2, 2], 1);
+        let (name, fails) = ("kept.test:1", |_: &str| Err(io::Error::other("Try again")));
+        assert_eq!(addresses(name, fails).await.unwrap_err().to_string(), "Try again");
+        assert_eq!(addresses(name, |_| Ok(vec![OLD.into()])).await.unwrap(), [OLD.into()]);
+        assert_eq!(addresses(name, fails).await.unwrap(), [OLD.into()]);
+        let mut look_up = names()[name].look_up.clone().unwrap();
+        look_up.wait_for(|_| false).await.unwrap_err();
+        let hangs = |_: &str| {
+            ANSWER.wait();
+            Ok(vec![NEW.into()])
+        };
+        for _ in 0..2 {
+            assert_eq!(addresses(name, hangs).await.unwrap(), [OLD.into()]);
+        }
+        let mut look_up = names()[name].look_up.clone().unwrap();
+        ANSWER.wait();
+        look_up.wait_for(|_| false).await.unwrap_err();
+        assert_eq!(addresses(name, fails).await.unwrap(), [NEW.into()]);
+        let mut look_up = names()[name].look_up.clone().unwrap();
+        look_up.wait_for(|_| false).await.unwrap_err();
+        _ = addresses(name, |_| Err(io::Error::other("Name or service not known"))).await;
+        assert!(addresses(name, fails).await.is_err());
+    }
 }

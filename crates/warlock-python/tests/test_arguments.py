@@ -31,6 +31,7 @@ UNUSED = "./unused.sock"
         ({"db": 16}, "db"),
         ({"name": "two words"}, "spaces"),
         ({"credentials": __file__}, "line 1"),
+        ({"credentials": "/dev/null"}, "no credentials"),
         ({"ssl_ca_certs": __file__}, "CA"),
         ({"ssl_certfile": __file__}, "certificate"),
     ],

@@ -238,7 +238,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.listen",
-        comment: "Addresses for Redis clients. 0.0.0.0 and [::] listen on every interface.",
+        comment: "Addresses for Redis clients. 0.0.0.0 listens on every interface; [::] also takes IPv6.",
         kind: Kind::Listen(Clients),
         standard: Standard::Default("\"127.0.0.1:6379\""),
     },
@@ -263,9 +263,9 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.role",
-        comment: "Role reported to clients: own, master (behind one address) or cluster (with \
-                  -MOVED).",
-        kind: Kind::Choice(&["own", "master", "cluster"]),
+        comment: "Role reported to clients: own, standalone (behind one address), master (also \
+                  with CLUSTER) or cluster (with -MOVED).",
+        kind: Kind::Choice(&["own", "standalone", "master", "cluster"]),
         standard: Standard::Default("\"own\""),
     },
     Key {
@@ -283,9 +283,10 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.request_bytes_max",
-        comment: "Maximum size of a request in bytes, 1024 to 134217728 (128 MiB).",
-        kind: Kind::Size(KIB, REQUEST_LENGTH_MAX as u64),
-        standard: Standard::Default("33554432"),
+        comment: "Maximum bytes of a request or a transaction, at least 1024. 0 means 1/32 of \
+                  memory, from 32 to 128 MiB.",
+        kind: Kind::Size(0, REQUEST_LENGTH_MAX as u64),
+        standard: Standard::Default("0"),
     },
     Key {
         path: "client.output_bytes_max",

@@ -455,6 +455,9 @@ fn client_settings(values: &Values) -> ClientSettings {
     let listen = values.socket("client.listen");
     let memory = Some(values.size("client.memory_max")).filter(|given| *given != 0);
     let workers = given_or_else(values, "client.workers", || machine::workers(memory));
+    let memory_max =
+        memory.unwrap_or_else(|| machine::memory_for_clients(workers)).max(CLIENT_MEMORY_MIN);
+    let for_request = || machine::memory_for_request(memory_max / workers);
     ClientSettings {
         listen,
         listen_further: values.listen("client.listen")[1..].to_vec(),
@@ -464,16 +467,15 @@ fn client_settings(values: &Values) -> ClientSettings {
             .expect("a mode is kept in octal"),
         pose: match values.text("client.role") {
             "master" => Pose::Master,
+            "standalone" => Pose::Standalone,
             "cluster" => Pose::Cluster,
             _ => Pose::Own,
         },
         connections_max: values.size("client.connections_max"),
         workers,
-        request_bytes_max: values.size("client.request_bytes_max"),
+        request_bytes_max: given_or_else(values, "client.request_bytes_max", for_request).max(1024),
         output_bytes_max: values.size("client.output_bytes_max"),
-        memory_max: memory
-            .unwrap_or_else(|| machine::memory_for_clients(workers))
-            .max(CLIENT_MEMORY_MIN),
+        memory_max,
         pipeline_max: values.size("client.pipeline_max"),
         request_timeout: Duration::from_millis(values.number("client.request_timeout_ms")),
         idle_timeout: match values.number("client.idle_timeout_ms") {

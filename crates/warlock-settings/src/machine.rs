@@ -54,6 +54,16 @@ pub(crate) fn memory_for_clients(workers: usize) -> usize {
         .min(WORKER_MEMORY.saturating_mul(workers.max(4)))
 }
 
+/// The longest request. A worker holds it twice in its `share`, and the log, the peers and the state
+/// each take copies.
+pub(crate) fn memory_for_request(share: usize) -> usize {
+    request_for(memory(), share)
+}
+
+fn request_for(memory: u64, share: usize) -> usize {
+    usize::try_from(memory / 32).unwrap_or(usize::MAX).min(share / 2).clamp(32 << 20, 128 << 20)
+}
+
 /// Bytes that this process may take, by the strictest of all who have a say.
 #[must_use]
 pub fn memory() -> u64 {
@@ -86,6 +96,13 @@ mod tests {
     fn workers_take_all_processors_but_three() {
         let workers = |processors| workers_for(processors, usize::MAX, u64::MAX);
         assert_eq!([1, 2, 4, 6, 8, 15, 16, 128].map(workers), [1, 1, 2, 3, 5, 12, 13, 16]);
+    }
+
+    #[test]
+    fn the_longest_request_grows_with_the_memory() {
+        let mib = |gib: u64, share: usize| request_for(gib << 30, share << 20) >> 20;
+        assert_eq!([1, 2, 4, 64].map(|gib| mib(gib, 256)), [32, 64, 128, 128]);
+        assert_eq!([16, 128].map(|share| mib(64, share)), [32, 64]);
     }
 
     #[test]

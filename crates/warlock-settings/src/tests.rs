@@ -147,7 +147,6 @@ fn numbers_are_taken_at_the_limit_and_refused_beyond() {
     for (key, inside, outside) in [
         ("client.connections_max", "1", "0"),
         ("client.connections_max", "1000000", "1000001"),
-        ("client.request_bytes_max", "1024", "1023"),
         ("client.request_bytes_max", "134_217_728", "134217729"),
         ("client.request_timeout_ms", "100", "99"),
         ("client.workers", "64", "65"),

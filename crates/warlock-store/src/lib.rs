@@ -46,7 +46,6 @@ pub use apply::reader::etcd::EtcdReader;
 pub use apply::reader::statistics::{DatabaseCounts, Statistics};
 pub use apply::reader::uses::KeyUses;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
-pub use commands::legacy::REDIS_VERSION;
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
 pub use commands::once::parse_serial;

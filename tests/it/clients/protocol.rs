@@ -29,7 +29,7 @@ fn hello_chooses_the_protocol_of_all_later_replies() {
         assert!(matches!(three, Value::Map(_)), "{three:?}");
         assert_eq!(*field(&three, "proto"), Value::Integer(3));
         assert_eq!(text(field(&three, "server")), "redis");
-        assert_eq!(text(field(&three, "version")), "7.4.0");
+        assert_eq!(text(field(&three, "version")), "8.4.0");
         let role = if node == master { "master" } else { "replica" };
         assert_eq!(text(field(&three, "role")), role);
         assert_eq!(client.text(&["CLIENT", "GETNAME"]), "tester");
@@ -80,7 +80,7 @@ fn info_and_role_agree_on_the_master() {
         let has = |line: &str| info.lines().any(|other| other == line);
         let (role, word) =
             if node == master { ("role:master", "master") } else { ("role:slave", "slave") };
-        assert!(has(role) && has("redis_version:7.4.0") && has(&format!("node:{node}")), "{info}");
+        assert!(has(role) && has("redis_version:8.4.0") && has(&format!("node:{node}")), "{info}");
         assert!(text(&client.ok(&["ROLE"])).starts_with(&format!("[{word} ")));
         assert!(info.contains("warlock_version:"), "{info}");
     }

@@ -162,10 +162,19 @@ fn a_flush_is_undone_after_writes_snapshots_and_a_restart() {
         assert_eq!(client.text(&["PEXPIRETIME", "mutex"]), DEADLINE);
         assert_eq!(client.text(&["LINDEX", "queue", "1"]), "second");
         client.ok(&["DEL", "page"]);
-        assert_says(&undo(node, slot, &[]).unwrap_err(), &["undone before", "--again"]);
+        assert_says(&undo(node, slot, &[]).unwrap_err(), &["has run before", "--again"]);
         assert_eq!(client.text(&["EXISTS", "page"]), "0");
         let report = undo(node, slot, &["--again", "--match", "p*"]).expect("it is repeated");
         assert_says(&report, &["1 key copied back"]);
+        client.ok(&["SELECT", "1"]);
+        for keys in [&["a", "1", "b", "2"][..], &["c", "3"]] {
+            client.ok(&[&["MSET"], keys].concat());
+            client.ok(&["FLUSHDB"]);
+        }
+        let acts: Json = serde_json::from_str(&client.text(&["WARLOCK", "AUDIT", "1"])).unwrap();
+        let smaller = acts[0]["slot"].as_u64().expect("a flush is audited");
+        eventually("the smaller flush is undone", || undo(node, smaller, &[]));
+        assert_eq!(["a", "c"].map(|key| client.text(&["EXISTS", key])), ["0", "1"]);
         node.terminate();
 
         assert_eq!(find(&run(node, &["log", "--json"], 0), "FLUSHDB")["slot"], slot);

@@ -172,6 +172,11 @@ fn all_machines_move_and_a_backup_is_restored_with_the_same_authority() {
     assert!(first.path(DATA).join("set-aside-1/identity").exists());
     let join = join_with(&first.enrol("init"));
     second.is_refused(&join, "--yes");
+    let identity = fs::read(second.path(DATA).join("identity")).unwrap();
+    let revoked = first.enrol("init --uses 1");
+    let join = join_with(&first.enrol("init"));
+    second.is_refused(&format!("{} --yes", join_with(&revoked)), "revoked");
+    assert_eq!(fs::read(second.path(DATA).join("identity")).unwrap(), identity);
     let joined = second.enrol(&format!("{join} --yes"));
     second.start(&joined);
     let as_app = format!("--credentials {} --addr {}", login.display(), second.address);

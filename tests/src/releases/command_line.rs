@@ -49,7 +49,7 @@ fn add_help(program: &Path, path: &[&str], names: &mut BTreeSet<String>) {
         let indent = line.len() - line.trim_start().len();
         if indent == 0 {
             section = line;
-        } else if section == "Commands:" && indent == 2 && first != "help" {
+        } else if section.ends_with("ommands:") && indent == 2 && first != "help" {
             names.insert(format!("subcommand {command} {first}"));
             add_help(program, &[path, &[first]].concat(), names);
         } else if section.starts_with("Exit status") && first.parse::<u8>().is_ok() {

@@ -10,12 +10,12 @@ use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
 use warlock_client::internal::Address;
 
 use super::enrol::{Init, Join, Place, Target};
-use super::{Action, Arguments, values};
+use super::{Action, Arguments, overview, values};
 
 /// Parses a command line, which starts with the name of the program. As in clap, a request for help
 /// is an error with the exit status 0.
 pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
-    let mut command = with_underscores(Arguments::command());
+    let mut command = grammar(words);
     let matches = command.try_get_matches_from_mut(words);
     let matches = matches.map_err(|error| match counterpart(&error) {
         Some(advice) => command.error(ErrorKind::UnknownArgument, advice),
@@ -84,8 +84,29 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
     Ok(arguments)
 }
 
-/// What to type in the place of a flag that only `redis-cli` has.
+/// The help of a subcommand lists the common flags after its own.
+fn grammar(words: &[OsString]) -> Command {
+    let heading = |arg: Arg| Some("Common options").filter(|_| arg.is_global_set());
+    let command = Arguments::command().mut_args(|arg| arg.clone().help_heading(heading(arg)));
+    overview::lay_out(with_underscores(command), words)
+}
+
+/// What to type in the place of a command of `warlockd`, or of a flag that only `redis-cli` has.
 fn counterpart(error: &clap::Error) -> Option<String> {
+    if let Some(name) = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string) {
+        let others = ["dev", "check-config", "recover", "log", "migrate", "reset-admin"];
+        return match &*name.replace('_', "-") {
+            "restore" => Some(
+                "to restore a backup, run `sudo warlock-admin init --restore FILE`. For settings \
+                 written by hand, run `warlockd restore FILE`"
+                    .to_owned(),
+            ),
+            name if others.contains(&name) => {
+                Some(format!("'{name}' is a command of the server: run `warlockd {name}`"))
+            }
+            _ => None,
+        };
+    }
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
     let advice = match &*flag {
         _ if error.kind() != ErrorKind::UnknownArgument => return None,
@@ -126,7 +147,7 @@ fn summary(words: &[OsString]) -> Option<clap::Error> {
         return None;
     }
     let flag = Arg::new("summary").long("summary").global(true).hide(true);
-    let command = with_underscores(Arguments::command()).arg(flag.action(ArgAction::HelpShort));
+    let command = grammar(words).arg(flag.action(ArgAction::HelpShort));
     let result = command.try_get_matches_from(before.iter().cloned().chain(["--summary".into()]));
     result.err().filter(|error| error.kind() == ErrorKind::DisplayHelp)
 }
@@ -173,6 +194,9 @@ mod tests {
     #[test]
     fn a_refusal_says_what_to_type() {
         for (line, advice) in [
+            ("restore night.backup", "init --restore"),
+            ("recover", "`warlockd recover`"),
+            ("user add app --prefix app:*", "without the *"),
             ("-a hidden status", "WARLOCK_PASSWORD"),
             ("status -ahidden", "WARLOCK_PASSWORD"),
             ("--pass=hidden status", "WARLOCK_PASSWORD"),

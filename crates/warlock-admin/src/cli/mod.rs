@@ -5,6 +5,7 @@ pub(crate) mod enrol;
 pub(crate) mod export;
 mod help;
 mod host;
+mod overview;
 pub(crate) mod placement;
 pub(crate) mod quota;
 pub(crate) mod security;

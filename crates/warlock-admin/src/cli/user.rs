@@ -63,6 +63,8 @@ fn name(text: &str) -> Result<String, &'static str> {
 fn prefix(text: &str) -> Result<String, String> {
     if text.is_empty() {
         Err("it is empty. To allow all keys, pass --all-keys".to_owned())
+    } else if text.ends_with('*') {
+        Err("a prefix is no pattern: write it without the *, or pass --all-keys".to_owned())
     } else if has_blanks(text) {
         Err("a rule cannot hold spaces or control characters: end the prefix before them".into())
     } else if text.len() > PREFIX_BYTES_MAX {

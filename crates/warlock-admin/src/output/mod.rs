@@ -14,7 +14,7 @@ use serde_json::json;
 use warlock_errors::ErrorCode;
 
 use self::failure::Failure;
-pub(crate) use self::table::render;
+pub(crate) use self::table::{render, render_by_first};
 use warlock_terminal::wrap::{terminal_width, wrap};
 
 /// The width of help that goes into a pipe, unless `COLUMNS` or standard error tells another.

@@ -14,9 +14,42 @@ pub(crate) fn render(table: &Table) -> String {
     lay_out(table, terminal_width(io::stdout()))
 }
 
+/// The same for a table whose first column repeats. If it is too wide, each value of that column
+/// gets a line of its own, and the `optional` columns go, in this order, until the rest fits.
+pub(crate) fn render_by_first(table: &Table, optional: &[&str]) -> String {
+    let width = terminal_width(io::stdout());
+    let grouped = width.filter(|it| !fits(&lines(table), *it));
+    grouped.and_then(|it| in_groups(table, optional, it)).unwrap_or_else(|| lay_out(table, width))
+}
+
+fn fits(text: &str, width: usize) -> bool {
+    text.lines().all(|line| columns(line) <= width)
+}
+
+fn in_groups(table: &Table, optional: &[&str], width: usize) -> Option<String> {
+    let headings = Vec::from_iter(table.header()?.cell_iter().map(Cell::content));
+    let mut hidden = optional.iter().filter_map(|name| headings.iter().position(|it| it == name));
+    let (mut rest, mut column) = (table.clone(), 0);
+    let rows = loop {
+        rest.column_mut(column)?.set_constraint(ColumnConstraint::Hidden);
+        match lines(&rest) {
+            rows if fits(&rows, width.saturating_sub(GAP)) => break rows,
+            _ => column = hidden.next()?,
+        }
+    };
+    let keys = table.row_iter().map(|row| row.cell_iter().next().map(Cell::content));
+    let (mut text, mut last) = (String::new(), None);
+    for (key, row) in [None].into_iter().chain(keys).zip(rows.lines()) {
+        text.extend(key.iter().filter(|_| key != last).map(|it| format!("{it}\n")));
+        text += &format!("{:GAP$}{row}\n", "");
+        last = key;
+    }
+    Some(text)
+}
+
 fn lay_out(table: &Table, width: Option<usize>) -> String {
     let whole = lines(table);
-    match width.filter(|width| whole.lines().any(|line| columns(line) > *width)) {
+    match width.filter(|width| !fits(&whole, *width)) {
         None => whole,
         Some(width) => in_parts(table, width).unwrap_or_else(|| as_records(table, width)),
     }
@@ -81,6 +114,16 @@ mod tests {
         assert_eq!(lay_out(&table, Some(26)), parts);
         assert_eq!(lay_out(&table, Some(17)), parts);
         assert!(lay_out(&table, Some(16)).starts_with("ID       n1\nADDRESS\n10.0.0.1:6379\n"));
+    }
+
+    #[test]
+    fn a_repeated_first_column_gets_lines_of_its_own() {
+        let table = table([["long-name", "h:1", "holds"], ["long-name", "h:2", "waits"]]);
+        let grouped = |width| in_groups(&table, &["ROLE"], width);
+        let whole = "  ADDRESS  ROLE\nlong-name\n  h:1      holds\n  h:2      waits\n";
+        assert_eq!(grouped(16).unwrap(), whole);
+        assert_eq!(grouped(15).unwrap(), "  ADDRESS\nlong-name\n  h:1\n  h:2\n");
+        assert_eq!(grouped(8), None);
     }
 
     #[test]

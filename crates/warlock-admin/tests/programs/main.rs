@@ -530,8 +530,8 @@ fn join_asks_the_node_behind_a_url_for_its_peer_address() {
 /// Every command that the help of `program` names.
 fn commands() -> Vec<String> {
     let help = stdout(&run("--help"));
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let names = listed.map_while(|line| line.strip_prefix("  ")?.split(' ').next());
+    let listed = help.lines().take_while(|line| *line != "Options:");
+    let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<String> =
         names.filter(|name| !["help", ""].contains(name)).map(str::to_owned).collect();
     assert!(names.contains(&"status".to_owned()), "{help}");

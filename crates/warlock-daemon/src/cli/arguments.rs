@@ -132,8 +132,9 @@ pub(super) enum Action {
     /// Once a master serves, a line that starts with `ready` lists the addresses and process ids,
     /// and lines that start with `gateway`, `console` and `etcd` the URLs of the HTTP API, the
     /// console and the etcd API. Each change of master and each exit of a node then prints a line.
-    /// Settings given as flags apply to every node. With --data-dir, each node reserves 320 MB of
-    /// disk. Without it, the nodes have small logs, and start with 6 MB each.
+    /// Settings given as flags apply to every node; `warlockd --help` lists all. With --data-dir,
+    /// each node reserves 320 MB of disk. Without it, the nodes have small logs, and start with 6
+    /// MB each.
     Dev(dev::DevOptions),
     /// Serve a web app to the local network until Ctrl-C
     ///
@@ -321,6 +322,13 @@ pub(super) fn with_counterpart(mut error: clap::Error) -> clap::Error {
         error.insert(ContextKind::SuggestedArg, ContextValue::String(format!("--{}", key.flag())));
         error.remove(ContextKind::Usage);
     }
+    let command = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    let of_tool = "init join leave status check members backup verify undo import export user";
+    if let Some(name) = command.filter(|name| of_tool.split(' ').any(|it| it == name)) {
+        let tip = format!("it is a command of the other program: run `warlock-admin {name}`");
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
     error
 }
 
@@ -346,7 +354,7 @@ pub(super) fn command() -> clap::Command {
         let is_dev = command.get_name() == "dev";
         let is_offline = ["restore", "recover", "log", "migrate"].contains(&command.get_name());
         let is_shown = |key: &Key| {
-            (is_dev && !dev::OWN_SETTINGS.contains(&key.path))
+            (is_dev && ["backend.kind", "backend.memory_max", "log.level"].contains(&key.path))
                 || (is_offline && ["data_dir", "cluster.name"].contains(&key.path))
         };
         command.args(keys().iter().map(|key| flag(key, is_shown(key)))).args(retired())

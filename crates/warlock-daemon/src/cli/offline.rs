@@ -51,7 +51,7 @@ pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Re
     // Only root may be able to read these.
     let input = open_backup(&file, tempfile::tempfile);
     let keys = match &ca_key {
-        Some(path) => vec![KeyFile::read(path).map_err(|it| format!("--ca-key: {it}"))?],
+        Some(path) => vec![KeyFile::read(path).map_err(|it| format!("{}: {it}", path.display()))?],
         None if copy || new_ca => Vec::new(),
         None => KeyFile::near(&settings.data_dir),
     };

@@ -44,11 +44,13 @@ pub(crate) fn export(
         }
     });
     let flushed = flushed.map_err(|error| format!("data_dir = {path}: {error}"))?;
+    match &flushed.command {
+        Some(flush) if flush.command == "FLUSHALL" => report("database: all"),
+        Some(flush) => report(&format!("database: {}", flush.db.unwrap_or(0))),
+        None => {}
+    }
     if !flushed.is_exact {
-        report(
-            "warning: the log does not show the flush, as when a script calls it. Writes in its \
-             own slot are left out",
-        );
+        report("warning: writes of the script or transaction that has flushed do not return");
     }
     let mut out = BufWriter::new(out);
     flushed.export(&mut SpooledTempFile::new(0), &mut out)?;

@@ -72,6 +72,8 @@ pub(crate) enum Refusal {
     Unsecured,
 }
 
+const OVERRULED: &str = "An old node still runs, so the key of the CA is not used.\n";
+
 /// How a backup is restored.
 #[derive(Debug)]
 pub(crate) struct Order {
@@ -118,11 +120,13 @@ pub(crate) fn restore(
     if key.is_none() && (order.is_copy || !order.is_for_init) {
         lineage = lineage.seen_from(&settings.peer.advertise);
     }
+    let mut overruled = "";
     if !order.is_forced || key.is_some() {
         match offline::block_on(refuse_running(settings, &lineage, order))? {
             Err(OfflineError::Refused(Refusal::Running(_) | Refusal::Calling(_)))
                 if order.is_forced =>
             {
+                overruled = key.map_or("", |_| OVERRULED);
                 (key, lineage) = (None, lineage.seen_from(&settings.peer.advertise));
             }
             Err(_) if order.is_forced => {}
@@ -133,7 +137,7 @@ pub(crate) fn restore(
         if order.is_copy || lineage.addresses().next().is_some() { "" } else { ELSEWHERE };
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
     let aside = order.is_for_init.then(|| disk.set_aside()).transpose().in_directory(settings)?;
-    let mut report = summary(settings, &backup) + warning;
+    let mut report = summary(settings, &backup) + warning + overruled;
     fill(settings, disk, (&backup, reader), lineage, key).in_directory(settings)?;
     report.extend(aside.flatten().map(|it| format!("The earlier data is in {}.\n", it.display())));
     if order.is_for_init {

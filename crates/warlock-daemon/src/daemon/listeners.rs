@@ -1,7 +1,7 @@
 //! Opens the ports of a node.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,8 +32,30 @@ pub(super) struct Listeners {
     pub(super) certificates: Arc<Certificates>,
 }
 
-/// Opens the port of a setting. Retries briefly: a process that was just killed may still hold it.
+/// Opens the port of a setting. `[::]` takes both families, and on a kernel without IPv6 the other.
 pub(super) async fn listen<T>(
+    setting: &'static str,
+    address: SocketAddr,
+    bind: impl AsyncFn(SocketAddr) -> io::Result<T>,
+) -> Result<T, RunError> {
+    match listen_at(setting, address, &bind).await {
+        Err(RunError::Listen { error, .. })
+            if address.ip() == Ipv6Addr::UNSPECIFIED && is_lacking(&error) =>
+        {
+            listen_at(setting, (Ipv4Addr::UNSPECIFIED, address.port()).into(), bind).await
+        }
+        opened => opened,
+    }
+}
+
+/// Whether the machine lacks the address, or its family.
+fn is_lacking(error: &io::Error) -> bool {
+    let lacking = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT, Errno::PROTONOSUPPORT];
+    Errno::from_io_error(error).is_some_and(|it| lacking.contains(&it))
+}
+
+/// Retries briefly: a process that was just killed may still hold the port.
+async fn listen_at<T>(
     setting: &'static str,
     address: SocketAddr,
     bind: impl AsyncFn(SocketAddr) -> io::Result<T>,
@@ -59,13 +81,9 @@ pub(super) async fn listen_for_clients(
         true => bind_only_six(address),
         false => TcpListener::bind(address),
     };
-    let is_lacking = |error: &io::Error| {
-        let lacking = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT, Errno::PROTONOSUPPORT];
-        Errno::from_io_error(error).is_some_and(|it| lacking.contains(&it))
-    };
     let mut opened = vec![listen("client.listen", client.listen, bind).await?];
     for &Listen { address, is_optional } in &client.listen_further {
-        match listen("client.listen", address, bind).await {
+        match listen_at("client.listen", address, bind).await {
             Err(RunError::Listen { error, .. }) if is_optional && is_lacking(&error) => {
                 tracing::info!(%address, %error, "an optional address of client.listen is skipped");
             }
@@ -136,6 +154,17 @@ mod tests {
     use warlock_support::ports::free_address;
 
     use super::*;
+
+    #[tokio::test]
+    async fn only_the_wildcard_falls_back_on_a_kernel_without_ipv6() {
+        let bind = async |address: SocketAddr| match address {
+            SocketAddr::V4(_) => Ok(address.to_string()),
+            SocketAddr::V6(_) => Err(Errno::AFNOSUPPORT.into()),
+        };
+        let opened = async |text: &str| listen("peer.listen", text.parse().unwrap(), bind).await;
+        assert_eq!(opened("[::]:7379").await.unwrap(), "0.0.0.0:7379");
+        assert!(opened("[::1]:7379").await.is_err());
+    }
 
     #[tokio::test]
     async fn only_an_optional_address_may_be_missing() {

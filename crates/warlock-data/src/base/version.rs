@@ -204,6 +204,8 @@ features! {
     ExpiringOffers since 5,
     /// A try for a lock that gets nil needs no room, and takes nothing from the reserve.
     FreeTries since 5,
+    /// Clients and scripts see Redis 8.4. Before, they see 7.4.
+    NewerRedis since 5,
 }
 
 #[cfg(test)]

@@ -26,9 +26,13 @@ use crate::seats::Seat;
 use crate::services::{Api, Client};
 
 /// Bytes of requests that a stream and a connection may send ahead. A stream that is not read must
-/// leave room for the others.
-const STREAM_WINDOW: u32 = 256 * 1024;
-const CONNECTION_WINDOW: u32 = 16 * STREAM_WINDOW;
+/// leave room for the others. h2 also counts 256 bytes for each unread small message, and ends the
+/// connection at half of its window. A stream that is full of the smallest ones stays below that.
+const STREAM_WINDOW: u32 = 64 * 1024;
+const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
+
+/// Streams that h2 may reset in the life of a connection, as for data that follows a response.
+const RESETS_MAX: usize = 64 * 1024;
 
 /// Unsent bytes beyond which a stream is not asked for its next response.
 const UNSENT_BYTES: usize = 32 * 1024;
@@ -66,8 +70,11 @@ pub(super) async fn run(
             connection.await
         }
     };
-    if let Err(error) = result {
-        tracing::debug!(%address, %error, "the connection of an etcd client has failed");
+    let Err(error) = result else { return };
+    // Only its text shows that h2 has ended the connection for one of its limits.
+    match error.source().map(ToString::to_string).filter(|it| it.contains("excessive load")) {
+        Some(reason) => tracing::warn!(%address, reason, "closed the connection of an etcd client"),
+        None => tracing::debug!(%address, %error, "the connection of an etcd client has failed"),
     }
 }
 
@@ -83,6 +90,7 @@ fn builder() -> Builder<TokioExecutor> {
         .auto_date_header(false)
         .max_concurrent_streams(STREAMS_MAX)
         .max_pending_accept_reset_streams(STREAMS_MAX as usize)
+        .max_local_error_reset_streams(RESETS_MAX)
         .max_header_list_size(HEAD_BYTES_MAX.into())
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)

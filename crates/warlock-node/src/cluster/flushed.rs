@@ -19,9 +19,10 @@ use crate::cluster::recovery::state::{next_chunk, restore};
 #[derive(Debug)]
 pub struct Flushed {
     machine: Machine,
-    /// Whether it has the commands that precede the flush in its own slot. The log does not show
-    /// where a script has called it.
+    /// Whether it has the commands that precede the flush in its own slot and transaction.
     pub is_exact: bool,
+    /// The flush, unless a script has called it.
+    pub command: Option<Outline>,
 }
 
 impl Flushed {
@@ -51,10 +52,11 @@ impl Flushed {
                 return Err(RecoveryError::Outdated(feature_version, options.feature_version));
             }
             if next == slot {
-                let before = before_flush(&batch);
-                let is_exact = before.is_some();
-                before.into_iter().for_each(|batch| machine.replay(slot, batch));
-                return Ok(Self { machine, is_exact });
+                let Some((before, mut entry)) = before_flush(&batch) else {
+                    return Ok(Self { machine, is_exact: false, command: None });
+                };
+                machine.replay(slot, before);
+                return Ok(Self { machine, is_exact: entry.len() == 1, command: entry.pop() });
             }
             machine.replay(next, batch);
             progress(slot.distance_from(next));
@@ -74,21 +76,24 @@ impl Flushed {
     }
 }
 
-/// The part of a batch before its first flush. A transaction with a flush is left out as a whole.
-fn before_flush(batch: &Batch) -> Option<Batch> {
+/// The part of a batch before the entry with its first flush, and the commands of that entry up to
+/// the flush.
+fn before_flush(batch: &Batch) -> Option<(Batch, Vec<Outline>)> {
     let (mut proposals, mut spans) = (batch.proposals(), RequestSpans::default());
-    let (index, length) = proposals.iter().enumerate().find_map(|(index, proposal)| {
+    let (index, length, entry) = proposals.iter().enumerate().find_map(|(index, proposal)| {
         let mut entries = Entries::new(&proposal.commands);
         loop {
             let length = proposal.commands.len() - entries.rest().len();
             let (head, request) = entries.next(&mut spans)?.ok()?;
             let is_flush = |it: &Outline| ["FLUSHALL", "FLUSHDB"].contains(&it.command.as_str());
-            if Outline::of_entry(head, request).iter().any(is_flush) {
-                return Some((index, length));
+            let mut entry = Outline::of_entry(head, request);
+            if let Some(place) = entry.iter().position(is_flush) {
+                entry.truncate(place + 1);
+                return Some((index, length, entry));
             }
         }
     })?;
     proposals[index].commands.truncate(length);
     proposals.truncate(index + usize::from(length > 0));
-    Some(Batch::new(batch.stamp(), &proposals))
+    Some((Batch::new(batch.stamp(), &proposals), entry))
 }

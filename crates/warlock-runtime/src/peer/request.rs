@@ -198,9 +198,11 @@ pub(super) async fn connect(address: &str) -> Result<Watched, HandshakeError> {
 }
 
 pub(super) async fn connect_socket(address: &str) -> Result<TcpStream, HandshakeError> {
-    let connected = timeout(SILENCE_MAX, TcpStream::connect(address)).await;
-    let connected = connected.map_err(|_| HandshakeError::Silence)?;
-    connected.map_err(|it| HandshakeError::Connect(address.to_owned(), it))
+    let connected = warlock_client::internal::connect(address, SILENCE_MAX).await;
+    connected.map_err(|error| match error.kind() == std::io::ErrorKind::TimedOut {
+        true => HandshakeError::Silence,
+        false => HandshakeError::Connect(address.to_owned(), error),
+    })
 }
 
 /// Bounds a whole request, and names the `address` that was silent.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
+use rustls::{RootCertStore, SupportedCipherSuite};
 use warlock_client::internal::BUILT_IN_ALPN;
 use warlock_node::client::CertificateNames;
 use warlock_settings::TlsSettings;
@@ -168,11 +168,18 @@ fn verifier<'a>(
 }
 
 fn server(verifier: Arc<dyn ClientCertVerifier>, shown: Arc<Shown>) -> Arc<ServerConfig> {
-    let mut config = ServerConfig::builder_with_provider(provider())
+    // TLS 1.2 cannot change its keys, so it prefers the cipher whose keys have no limit.
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.cipher_suites.sort_by_key(|suite| match suite {
+        SupportedCipherSuite::Tls12(it) => it.common.confidentiality_limit < u64::MAX,
+        SupportedCipherSuite::Tls13(_) => false,
+    });
+    let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .expect("ring has TLS 1.2 and 1.3")
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(shown);
+    config.ignore_client_order = true;
     // A resumed session would log in by a certificate that has expired since.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

@@ -33,6 +33,7 @@ use self::uses::KeyUses;
 use crate::commands;
 use crate::commands::executor::CommandSet;
 use crate::commands::legacy::Legacy as _;
+use crate::commands::legacy::redis_version;
 use crate::commands::listing::Listing;
 use crate::commands::proxy::remote::Remote;
 use crate::commands::script_counts::ScriptCounts;
@@ -303,6 +304,12 @@ impl Reader {
     #[must_use]
     pub fn feature_version(&self) -> u32 {
         self.shared.version().number()
+    }
+
+    /// The version of Redis that clients are told.
+    #[must_use]
+    pub fn redis_version(&self) -> &'static str {
+        redis_version(self.shared.version())
     }
 
     /// The first slot that is not applied: 1 on an empty state.

@@ -13,8 +13,10 @@ use warlock_resp::Request;
 use super::spec::CommandSpec;
 use super::step::Function;
 
-/// The version of Redis that clients and scripts are told. They choose features by it.
-pub const REDIS_VERSION: &str = "7.4.0";
+/// The version of Redis that clients are told. They choose commands by it.
+pub(crate) fn redis_version(version: Version) -> &'static str {
+    if version.has(Feature::NewerRedis) { "8.4.0" } else { "7.4.0" }
+}
 
 /// How one feature version differs from the next.
 struct Differences {
@@ -180,9 +182,10 @@ impl Legacy for Version {
 
     fn dialect(self) -> Dialect {
         if self.has(Feature::ServerInScripts) {
+            let number = if self.has(Feature::NewerRedis) { 0x08_04_00 } else { 0x07_04_00 };
             Dialect {
-                redis_version: REDIS_VERSION,
-                redis_version_number: 0x07_04_00,
+                redis_version: redis_version(self),
+                redis_version_number: number,
                 has_server: true,
             }
         } else {

@@ -143,6 +143,18 @@ impl FsDisk {
         self.directory.handle.sync_all().map(|()| Some(path))
     }
 
+    /// Reverts [`Self::set_aside`], which has returned `aside`.
+    pub fn take_back(&self, aside: &Path) -> io::Result<()> {
+        let names = fs::read_dir(aside)?.map(|entry| entry.map(|it| it.file_name()));
+        let mut names = names.collect::<io::Result<Vec<_>>>()?;
+        names.sort_by_key(|it| it == IDENTITY_FILE);
+        for name in names {
+            fs::rename(aside.join(&name), self.file_path(&name.to_string_lossy()))?;
+            self.directory.handle.sync_all()?;
+        }
+        fs::remove_dir(aside)
+    }
+
     /// Size of the file system that the directory is on, in bytes.
     pub fn size(&self) -> io::Result<u64> {
         let space = rustix::fs::fstatvfs(&self.directory.handle)?;

@@ -13,7 +13,7 @@ use super::{Enrolment, MOVE_ASIDE, occupied};
 use crate::cli::enrol::Join;
 use crate::machine::directory::{Content, Member};
 use crate::machine::settings::{NodeSettings, Ports, SharedSettings, Written};
-use crate::machine::unit::Unit;
+use crate::machine::unit::{Activity, Unit};
 use crate::machine::{address, root_user, write_file};
 use crate::output::failure::Failure;
 
@@ -37,15 +37,26 @@ pub(super) async fn join(
     let own = enrolment.machine.member().filter(|_| is_in_the_way && may_confirm);
     let Some((file, _)) = own else { return Err(failure) };
     let data_dir = &file.settings.data_dir;
-    enrolment.step(&failure.message);
-    enrolment.confirm_setting_aside(data_dir, "Its node stops, and joins anew.", &request.place)?;
+    let why = "It is of another cluster, or a copy. Its node stops, and joins anew.";
+    enrolment.confirm_setting_aside(data_dir, why, &request.place)?;
+    let activity = enrolment.unit.map(Unit::activity).transpose()?;
     enrolment.unit.map_or(Ok(()), Unit::stop)?;
-    let aside = FsDisk::open(data_dir).and_then(|disk| disk.set_aside()).map_err(|error| {
-        Failure::new(ErrorCode::DataDirUnusable, format!("cannot set the data aside: {error}"))
+    let unmovable = |error| {
+        Failure::new(ErrorCode::DataDirUnusable, format!("cannot move the data: {error}"))
             .advise("Stop the node, and run this command again.")
-    })?;
-    aside.iter().for_each(|it| enrolment.step(&format!("the earlier data is in {}", it.display())));
-    attempt(enrolment, request, invitation).await
+    };
+    let aside = FsDisk::open(data_dir).and_then(|disk| disk.set_aside()).map_err(unmovable)?;
+    let outcome = attempt(enrolment, request, invitation).await;
+    let Some(aside) = aside else { return outcome };
+    // After a refused token, the machine is as it was.
+    if outcome.is_err() && matches!(Content::of(data_dir), Ok(Content::Nothing)) {
+        FsDisk::open(data_dir).and_then(|disk| disk.take_back(&aside)).map_err(unmovable)?;
+        let was_running = matches!(activity, Some(Activity::Running(_)));
+        enrolment.unit.filter(|_| was_running).map_or(Ok(()), Unit::start)?;
+    } else {
+        enrolment.step(&format!("the earlier data is in {}", aside.display()));
+    }
+    outcome
 }
 
 async fn attempt(

@@ -24,8 +24,8 @@ const REQUEST_MAX: Duration = Duration::from_secs(5);
 /// How long a sole voter takes to check its address.
 const CHECK_MAX: Duration = Duration::from_secs(5);
 
-const REJOIN: &str = "To add this machine again, move its data directory aside, and run `sudo \
-                      warlock-admin join` with a new token from `sudo warlock-admin token create`.";
+const REJOIN: &str = "To add this machine again, run `sudo warlock-admin join --yes` with a new \
+                      token from `sudo warlock-admin token create`.";
 
 /// A node that serves.
 pub(super) struct Serving {
@@ -117,7 +117,10 @@ fn status_of(unit: Unit, member: &Member) -> Result<String, Failure> {
         Activity::Ended(status, text) => {
             let message = format!("the node has exited with status {status}: {text}");
             Err(match status == DaemonExit::Permanent.code() {
-                true => Failure::new(ErrorCode::NodeRemoved, message).advise(REJOIN),
+                true => {
+                    unit.disable()?;
+                    Failure::new(ErrorCode::NodeRemoved, message).advise(REJOIN)
+                }
                 false => Failure::new(ErrorCode::Refused, message)
                     .advise("See `journalctl -u warlockd`, and run this command again."),
             })

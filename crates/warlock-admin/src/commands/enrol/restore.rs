@@ -3,7 +3,9 @@
 
 use std::fs::{self, File};
 use std::path::Path;
+use std::time::Duration;
 
+use warlock_client::internal::connect;
 use warlock_errors::ErrorCode;
 use warlock_node::BackupError;
 use warlock_wal::{FsFile, SnapshotReader, open_backup};
@@ -13,8 +15,11 @@ use super::draft::{Draft, Kind};
 use crate::cli::enrol::{Init, Restore};
 use crate::machine::directory::{Content, Member};
 use crate::machine::settings::{Found, NodeSettings, SharedSettings, Written, check_data_dir};
+use crate::machine::unit::{Activity, Unit};
 use crate::machine::{root_user, write_file};
 use crate::output::failure::Failure;
+
+const PROBE_MAX: Duration = Duration::from_secs(1);
 
 const STOP_HOLDERS: &str = "Writes after the backup are lost, and their locks are granted \
                             again: stop all lock holders first.";
@@ -35,6 +40,9 @@ pub(super) async fn restore(
     if enrolment.unit.is_some() {
         check_data_dir(data_dir)?;
     }
+    if !request.restore.force && !request.restore.copy {
+        require_stopped(enrolment).await?;
+    }
     // A damaged directory is a reason to restore.
     if !matches!(Content::of(data_dir), Ok(Content::Nothing)) {
         enrolment.confirm_setting_aside(data_dir, STOP_HOLDERS, &request.place)?;
@@ -50,6 +58,20 @@ pub(super) async fn restore(
     draft.conclude();
     report.lines().for_each(|line| enrolment.step(line));
     Ok((file, member))
+}
+
+/// The exact checks stop this machine's node, which its cluster may still need.
+async fn require_stopped(enrolment: &Enrolment) -> Result<(), Failure> {
+    let activity = enrolment.unit.map(Unit::activity).transpose()?;
+    let own = enrolment.machine.member().filter(|_| matches!(activity, Some(Activity::Running(_))));
+    for address in own.into_iter().flat_map(|(_, member)| member.others()) {
+        if connect(&address, PROBE_MAX).await.is_ok() {
+            let message = format!("nothing was restored: this node and one at {address} still run");
+            return Err(Failure::new(ErrorCode::Refused, message)
+                .advise("Run `sudo systemctl stop warlockd` on every old machine."));
+        }
+    }
+    Ok(())
 }
 
 /// The backup, and the name of its cluster.
@@ -79,7 +101,7 @@ fn choose(enrolment: &Enrolment, request: &Init, name: String) -> Result<Written
 async fn fill(draft: &mut Draft<'_>, request: &Restore, backup: File) -> Result<String, Failure> {
     let hand = |path: &Path| {
         let unreadable =
-            |error| Failure::new(ErrorCode::InvalidUsage, format!("--ca-key: {error}"));
+            |error| Failure::new(ErrorCode::InvalidUsage, format!("{}: {error}", path.display()));
         draft.hand("ca-key", &fs::read(path).map_err(unreadable)?)
     };
     let key = request.ca_key.as_deref().map(hand).transpose()?;

@@ -19,7 +19,7 @@ use self::etcd::EtcdLock;
 use crate::cli::LockAction;
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
-use crate::output::{Output, counted, printable, render};
+use crate::output::{Output, counted, printable, render, render_by_first};
 
 pub(super) async fn run(
     action: &LockAction,
@@ -128,7 +128,7 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
             ]);
         }
     }
-    output.print_text(&render(&table));
+    output.print_text(&render_by_first(&table, &["TTL", "MODE"]));
 }
 
 fn show_sessions(sessions: &[SessionInfo], output: &Output) {

@@ -157,8 +157,8 @@ impl<'a> Change<'a> {
             ),
             Ok(_) | Err(_) => format!(
                 "root on the machine of n{node} is no longer an administrator. To add the machine \
-                 again, move its data directory aside, and run `sudo warlock-admin join` there \
-                 with a token from `sudo warlock-admin token create`"
+                 again, run `sudo warlock-admin join` there with a token from `sudo warlock-admin \
+                 token create`"
             ),
         };
         self.output.remark(&format!("note: {text}"), &json!({ "note": text }));

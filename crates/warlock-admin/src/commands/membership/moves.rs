@@ -31,6 +31,9 @@ const MEETING_MAX: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(200);
 const LOOK_MAX: Duration = Duration::from_secs(2);
 
+const WITHOUT_MAJORITY: &str = "Check the address, and `warlock-admin status`. If a majority has \
+                                moved, name all nodes with their new addresses.";
+
 /// If the command moves the node of this machine, restarts that node at its new address.
 pub(in crate::commands) async fn prepare(
     arguments: &mut Arguments,
@@ -57,6 +60,14 @@ pub(in crate::commands) async fn prepare(
     let lines = String::from_iter(moves.iter().map(|(node, it)| format!("{node} {it}\n")));
     let (host, data_dir) = (host_of(&peer), &file.settings.data_dir);
     address::check(host)?;
+    if !address::is_local(host) {
+        let note = format!("no interface has {host}: that is right only behind NAT");
+        output.remark(&format!("note: {note}"), &json!({ "note": note }));
+    }
+    // The master may be among them, and still name its old address.
+    let others = moves.iter().filter(|it| *it.0 != member.node);
+    let port = file.settings.shared.ports.client;
+    let others = Vec::from_iter(others.map(|it| format!("{}:{port}", host_of(it.1))));
     let before = look(arguments, &file.local_address).await.ok().and_then(|it| it.unready);
     if let Some(reason) = before.filter(|it| Phrase::IsCopy.is_in(it)) {
         return Err(Failure::new(ErrorCode::RivalCluster, reason)
@@ -87,7 +98,7 @@ pub(in crate::commands) async fn prepare(
         output.progress(&format!("waiting for n{}: {why}", member.node));
         tokio::time::sleep(PAUSE).await;
     }
-    (arguments.addr, arguments.urls) = (vec![file.local_address], Vec::new());
+    (arguments.addr, arguments.urls) = ([vec![file.local_address], others].concat(), Vec::new());
     Ok(())
 }
 
@@ -125,6 +136,9 @@ impl Change<'_> {
                     Err(failure) if moves.len() > 1 && failure.code == ErrorCode::NotAtAddress => {
                         missing.push(node);
                         continue;
+                    }
+                    Err(failure) if failure.code == ErrorCode::Unknown && moves.len() == 1 => {
+                        return Err(failure.advise(WITHOUT_MAJORITY));
                     }
                     other => drop(other?),
                 }

@@ -39,8 +39,8 @@ pub(in crate::commands) async fn audit(
     Ok(())
 }
 
-/// The texts of all acts on record, oldest first.
-pub(in crate::commands) async fn acts(client: &Client) -> Result<Vec<String>, Failure> {
+/// The slots and texts of all acts on record, oldest first.
+pub(in crate::commands) async fn acts(client: &Client) -> Result<Vec<(u64, String)>, Failure> {
     let records: Vec<Record> = parse(&client.call(&warlock("AUDIT")).await?, "AUDIT")?;
-    Ok(records.into_iter().map(|it| it.act).collect())
+    Ok(records.into_iter().map(|it| (it.slot, it.act)).collect())
 }

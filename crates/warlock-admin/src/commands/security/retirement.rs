@@ -59,7 +59,7 @@ pub(super) async fn renew_own(
 pub(super) async fn require_none_stranded(client: &Client) -> Result<(), Failure> {
     let mut stranded = Vec::new();
     let found = async {
-        for user in not_reissued(&acts(client).await?) {
+        for user in not_reissued(&Vec::from_iter(acts(client).await?.into_iter().map(|it| it.1))) {
             if needs_certificate_to_administer(&user, client).await? {
                 stranded.push(user);
             }

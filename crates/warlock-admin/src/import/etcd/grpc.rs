@@ -7,7 +7,6 @@ use bytes::Bytes;
 use h2::client::{Builder, SendRequest};
 use percent_encoding::percent_decode;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use warlock_client::internal::Tls;
 use warlock_etcd_messages::{Message, PREFIX_LENGTH, frame};
@@ -47,7 +46,7 @@ impl Channel {
         tls: Option<&Tls>,
         patience: Duration,
     ) -> Result<Self, CallError> {
-        let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(member)).await??;
+        let socket = warlock_client::internal::connect(member, CONNECT_TIMEOUT).await?;
         socket.set_nodelay(true)?;
         let (scheme, sender) = match tls {
             Some(tls) => {

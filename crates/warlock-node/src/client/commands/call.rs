@@ -267,7 +267,7 @@ impl<'a> NodeView<'a> {
     /// Whether clients are told that this node is the master.
     pub(super) fn poses_as_master(self) -> bool {
         let status = self.status();
-        status.master == Some(status.local) || self.front.identity.pose == Pose::Master
+        status.master == Some(status.local) || self.front.identity.pose.is_one_server()
     }
 
     /// The `redis_mode` that clients are told.

@@ -1,7 +1,7 @@
 //! Commands that test or set up the connection itself.
 
 use warlock_resp::{Protocol, decimal};
-use warlock_store::{CommandError, REDIS_VERSION};
+use warlock_store::CommandError;
 
 use super::call::{Call, DONE, Next, Outcome, integer};
 use super::client::parse_name;
@@ -9,7 +9,6 @@ use super::login::log_in;
 use super::passes;
 use super::row::{Kind, Row, command};
 use super::server::module_list;
-use crate::client::front::Pose;
 use crate::client::front::registry::Marks;
 use crate::client::state::login::Bar;
 use crate::client::state::{ReadLevel, Replies};
@@ -153,7 +152,7 @@ fn greet(call: &mut Call<'_>, library: Option<String>) -> Outcome {
         call.connection.client.rename(|names| names.library = library);
         identify(call);
     }
-    for word in ["server", "redis", "version", REDIS_VERSION, "proto"] {
+    for word in ["server", "redis", "version", call.node.shared.store.redis_version(), "proto"] {
         call.reply.bulk(word.as_bytes());
     }
     call.reply.integer(if protocol == Protocol::Resp2 { 2 } else { 3 });
@@ -183,7 +182,7 @@ fn identify(call: &mut Call<'_>) {
     reply.bulk(b"view");
     reply.integer(integer(status.view));
     // Behind a load balancer, clients keep to the address that they were given.
-    let is_direct = call.node.front.identity.pose != Pose::Master;
+    let is_direct = !call.node.front.identity.pose.is_one_server();
     let voters = status.nodes.iter().filter(|it| is_direct && it.role != Role::Observer);
     reply.bulk(b"voters");
     reply.map(voters.clone().count());

@@ -70,7 +70,8 @@ const fn named(name: &'static str, function: Function, summary: &'static str) ->
 /// gives up databases and multi-key commands if it gets an answer.
 fn cluster_status(call: &Call<'_>) -> Result<Arc<Status>, CommandError> {
     let only_probes = call.connection.client.names().library.starts_with("SE.Redis");
-    if only_probes && call.node.front.identity.pose != Pose::Cluster {
+    let pose = call.node.front.identity.pose;
+    if pose == Pose::Standalone || (only_probes && pose != Pose::Cluster) {
         return Err("ERR This instance has cluster support disabled".into());
     }
     Ok(announced(call))

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use warlock_paxos::Span;
 use warlock_resp::Request;
-use warlock_store::{REDIS_VERSION, human};
+use warlock_store::human;
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::row::{Kind, Row, command};
@@ -137,7 +137,7 @@ fn server(node: NodeView<'_>, page: &mut Page) {
     let process = node.front.surroundings.process();
     let uptime = node.now.since(identity.started).millis() / 1000;
     let file = identity.settings_file.as_ref().map(|path| path.display().to_string());
-    page.line("redis_version", REDIS_VERSION);
+    page.line("redis_version", node.shared.store.redis_version());
     page.line("warlock_version", &identity.version);
     page.line("warlock_feature_version", node.shared.store.feature_version());
     page.line("warlock_backend", node.shared.store.backend_name());

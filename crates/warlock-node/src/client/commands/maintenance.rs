@@ -6,7 +6,6 @@ use super::call::{Call, NodeView, Outcome, SYNTAX, integer};
 use super::client::CLIENT;
 use super::row::{Row, subcommand};
 use crate::api::worker::Maintenance;
-use crate::client::front::Pose;
 use crate::status::{Role, State};
 
 #[rustfmt::skip]
@@ -26,7 +25,7 @@ fn notifications(call: &mut Call<'_>) -> Outcome {
     // RESP2 has no pushes.
     if is_on && call.connection.protocol == Protocol::Resp3 {
         // Clients behind one shared address may be unable to reach a node by its own.
-        let wants_address = call.node.front.identity.pose != Pose::Master
+        let wants_address = !call.node.front.identity.pose.is_one_server()
             && !call.args.rest().any(|word| word.eq_ignore_ascii_case(b"none"));
         call.subscribers.start_notices(id, wants_address, call.node.shared);
     }

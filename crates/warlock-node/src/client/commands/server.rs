@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_store::{CommandError, REDIS_VERSION, Remote};
+use warlock_store::{CommandError, Remote};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::info::last_save;
@@ -104,8 +104,9 @@ fn refuse_module(_: &mut Call<'_>) -> Outcome {
 }
 
 fn lolwut(call: &mut Call<'_>) -> Outcome {
-    let version = &call.node.front.identity.version;
-    call.text(&format!("Redis ver. {REDIS_VERSION}, as spoken by Warlock {version}\n"))
+    let (redis, version) =
+        (call.node.shared.store.redis_version(), &call.node.front.identity.version);
+    call.text(&format!("Redis ver. {redis}, as spoken by Warlock {version}\n"))
 }
 
 fn shutdown(_: &mut Call<'_>) -> Outcome {

@@ -233,6 +233,15 @@ pub enum Pose {
     Own,
     /// Always master.
     Master,
+    /// Always master, and it refuses `CLUSTER` as a single Redis does.
+    Standalone,
     /// A node of a Redis Cluster: a follower redirects clients to the master.
     Cluster,
+}
+
+impl Pose {
+    /// Whether clients take all nodes for one server.
+    pub(crate) const fn is_one_server(self) -> bool {
+        matches!(self, Self::Master | Self::Standalone)
+    }
 }

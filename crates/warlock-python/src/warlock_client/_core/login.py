@@ -172,6 +172,8 @@ def read_credentials(source: Source) -> dict[str, str]:
         if not line or line.startswith("#"):
             continue
         if setting := re.fullmatch(r"(user|password)\s*=\s*(.*)", line):
+            if not setting[2]:
+                raise ValueError(f"{path}, line {number}: the {setting[1]} has no value")
             parts["username" if setting[1] == "user" else "password"] = setting[2]
         elif heading := re.fullmatch(r"\[(ca|certificate|key)]", line):
             parts[section := heading[1]] = ""
@@ -181,6 +183,9 @@ def read_credentials(source: Source) -> dict[str, str]:
             raise ValueError(
                 f"{path}, line {number}: expected user =, password =, [ca], [certificate] or [key]"
             )
+    # An empty file is a secret that was not mounted, rather than a wish not to log in.
+    if not parts:
+        raise ValueError(f"{path}: there are no credentials in it")
     return parts
 
 

@@ -98,7 +98,7 @@ fn hello_describes_the_node() {
     let node = Node::follower();
     let mut client = node.client();
     client.send(pipeline(&["HELLO 3 AUTH default any SETNAME me", "CLIENT GETNAME", "CLIENT ID"]));
-    client.expect("%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n");
+    client.expect("%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n8.4.0\r\n");
     client.expect("$5\r\nproto\r\n:3\r\n$2\r\nid\r\n");
     let id = client.line();
     client.expect("$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$7\r\nreplica\r\n");
@@ -149,7 +149,7 @@ fn info_has_what_clients_look_for() {
     let info = client.send(pipeline(&["INFO"])).text();
     for line in [
         "# Server",
-        "redis_version:7.4.0",
+        "redis_version:8.4.0",
         "warlock_version:0.0.1",
         "redis_mode:standalone",
         "arch_bits:64",

@@ -1,8 +1,8 @@
 //! What scripts are told of the server: the same on all replicas.
 
 use warlock_resp::Value;
+use warlock_store::Directive;
 use warlock_store::conformance::Replica;
-use warlock_store::{Directive, REDIS_VERSION};
 
 use super::evaluate;
 use crate::trio::Trio;
@@ -25,7 +25,7 @@ fn a_script_reads_the_replicated_state_from_info() {
     let Value::Bulk(info) = evaluate(&mut replica, script) else { panic!("no text") };
     let info = String::from_utf8(info.to_vec()).unwrap();
     for line in [
-        &format!("redis_version:{REDIS_VERSION}"),
+        "redis_version:8.4.0",
         "role:master",
         "maxmemory:1610612736",
         "maxmemory_human:1.50G",

@@ -65,9 +65,6 @@ pub(in crate::commands) async fn user(
     let (credentials, outcome) = added?;
 
     let note = |text: String| output.remark(&format!("note: {text}"), &json!({ "note": text }));
-    for prefix in user.prefix.iter().filter(|it| it.ends_with('*')) {
-        note(format!("a prefix is no pattern: only names that begin with {prefix} are allowed"));
-    }
     let node = client.current_node().await?.addresses().swap_remove(0);
     let has_tls = login(arguments)?.tls_for(&node).is_some();
     if has_tls && credentials.ca.is_none() {

@@ -10,7 +10,6 @@ use crate::api::queries::{Condition, Filter, ID_LENGTH, Query};
 use crate::client::commands::call::{
     Call, Next, NodeView, OperationReply, Outcome, SYNTAX, integer, parse_timeout,
 };
-use crate::client::front::Pose;
 use crate::client::front::orders::Pause;
 use crate::client::limits::PAUSE_MAX;
 use crate::limits::QUERY_LENGTH_MAX;
@@ -120,7 +119,7 @@ fn needs_others(
     scope: Option<Scope>,
     query: &Query,
 ) -> Result<bool, CommandError> {
-    let is_default = node.front.identity.pose == Pose::Master;
+    let is_default = node.front.identity.pose.is_one_server();
     if !scope.map_or(is_default, |scope| scope == Scope::Cluster) {
         return Ok(false);
     }
