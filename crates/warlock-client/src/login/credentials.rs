@@ -330,6 +330,18 @@ mod tests {
     }
 
     #[test]
+    fn a_file_means_the_same_to_every_client() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/clients/credentials.json");
+        let files: Vec<serde_json::Value> =
+            serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+        for file in files {
+            let read = file["text"].as_str().unwrap().parse::<Credentials>().ok();
+            let login = read.map(|it| [it.user, it.password]);
+            assert_eq!(serde_json::json!(login), file["login"], "{file}");
+        }
+    }
+
+    #[test]
     fn mistakes_are_named_by_line_and_never_quoted() {
         for (text, wanted) in [
             ("user = a\nhidden", "line 2 must be"),
