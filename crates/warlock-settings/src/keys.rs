@@ -238,7 +238,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.listen",
-        comment: "Addresses for Redis clients. 0.0.0.0 listens on every interface; [::] also takes IPv6.",
+        comment: "Addresses for Redis clients. 0.0.0.0 and [::] listen on every interface.",
         kind: Kind::Listen(Clients),
         standard: Standard::Default("\"127.0.0.1:6379\""),
     },
@@ -263,8 +263,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.role",
-        comment: "Role reported to clients: own, standalone (behind one address), master (also \
-                  with CLUSTER) or cluster (with -MOVED).",
+        comment: "Role for clients: own, standalone (behind one address), master (also \
+                  with CLUSTER) or cluster.",
         kind: Kind::Choice(&["own", "standalone", "master", "cluster"]),
         standard: Standard::Default("\"own\""),
     },
@@ -283,8 +283,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.request_bytes_max",
-        comment: "Maximum bytes of a request or a transaction, at least 1024. 0 means 1/32 of \
-                  memory, from 32 to 128 MiB.",
+        comment: "Maximum bytes of a request or transaction, at least 1024. 0 means 32 to \
+                  128 MiB, by memory.",
         kind: Kind::Size(0, REQUEST_LENGTH_MAX as u64),
         standard: Standard::Default("0"),
     },

@@ -54,8 +54,8 @@ pub(crate) fn memory_for_clients(workers: usize) -> usize {
         .min(WORKER_MEMORY.saturating_mul(workers.max(4)))
 }
 
-/// The longest request. A worker holds it twice in its `share`, and the log, the peers and the state
-/// each take copies.
+/// The longest request. A worker holds it twice in its `share`, and the log, the peers and the
+/// state each take copies.
 pub(crate) fn memory_for_request(share: usize) -> usize {
     request_for(memory(), share)
 }

@@ -67,16 +67,20 @@ async fn the_last_stream_id_is_served_and_one_that_wraps_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn a_connection_outlasts_1024_messages_for_calls_that_have_ended() {
+async fn a_connection_outlasts_many_messages_for_calls_that_have_ended() {
     let mut wire = Wire::open().await;
-    for stream in (1..).step_by(2).take(1025) {
+    for stream in (1..).step_by(2).take(2000) {
         wire.call(stream).await;
     }
-    for stream in (1..).step_by(2).take(1024) {
+    for stream in (1..).step_by(2).take(2000) {
         wire.send(DATA, 0, stream, b"late").await;
         assert_eq!(wire.receive().await, (RST_STREAM, stream));
     }
-    wire.call(2051).await;
-    wire.send(DATA, 0, 2049, b"late").await;
-    assert_eq!(wire.receive().await, (GOAWAY, 0));
+    wire.call(4001).await;
+}
+
+#[test]
+fn a_stream_full_of_the_smallest_messages_is_within_the_budget_of_h2() {
+    let (smallest, cost) = (5, 256);
+    assert!(STREAM_WINDOW / smallest * (cost - smallest) <= CONNECTION_WINDOW / 2);
 }

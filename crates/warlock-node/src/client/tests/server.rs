@@ -139,5 +139,5 @@ fn what_is_not_there_is_refused_so_that_clients_fall_back() {
     assert_eq!(desk.ask("MODULE LIST\r\nLATENCY LATEST\r\nLATENCY RESET"), "*0\r\n*0\r\n:0\r\n");
     let graph = "-ERR No samples available for event 'command'\r\n";
     assert_eq!(desk.ask("LATENCY GRAPH command"), graph);
-    assert!(desk.ask("LOLWUT").contains("Redis ver. 7.4"));
+    assert!(desk.ask("LOLWUT").contains("Redis ver. 8.4"));
 }
