@@ -177,7 +177,7 @@ const edit = (seen) =>
           label: seen ? 'Rules to apply on top of these' : 'Rules',
           hint: seen
             ? 'As in ACL SETUSER, such as: off, +get, resetkeys ~app:*, resetpass >password'
-            : 'As in ACL SETUSER. For an application, prefer: warlock-admin user add NAME',
+            : 'As in ACL SETUSER. For an application, prefer the command warlock-admin user add.',
         },
       ],
       async run({ user = seen?.user ?? '', rules }) {
