@@ -177,6 +177,10 @@ fn the_file_belongs_to_who_ran_sudo_and_the_printed_line_logs_in() {
     let line = format!("{} ACL WHOAMI", said.lines().last().unwrap());
     let output = Command::new("sh").args(["-c", &line]).output().unwrap();
     assert_eq!(output.stdout, b"app\n", "{line}: {output:?}");
+    let url = said.lines().find(|it| it.contains("REDIS_URL=")).unwrap();
+    let line = format!(r#"{url}; redis-cli -u "$REDIS_URL" --cacert "$0" ACL WHOAMI"#);
+    let output = Command::new("sh").args(["-c", &line]).arg(&path).output().unwrap();
+    assert_eq!(output.stdout, b"app\n", "{line}: {output:?}");
     let mut app = secured.anonymous(1);
     let output = app.arg("--credentials").arg(&path).args(["lock", "a:1", "--", "true"]).output();
     assert!(output.as_ref().unwrap().status.success(), "{output:?}");

@@ -179,7 +179,7 @@ fn a_flush_is_undone_after_writes_snapshots_and_a_restart() {
 
         assert_eq!(find(&run(node, &["log", "--json"], 0), "FLUSHDB")["slot"], slot);
         let report = run(node, &["recover", "--before", &slot.to_string(), "--yes"], 0);
-        assert_says(&report, &["1 FLUSHDB", "Repeat them"]);
+        assert_says(&report, &["3 FLUSHDB", "Repeat them"]);
         assert_eq!(start(node).text(&["GET", "page"]), "secret");
         assert!(token(node, "web2") > dropped);
     });

@@ -51,8 +51,8 @@ fn missing_revoked_expired_and_foreign_tokens_add_no_member() {
     let join = ["join", &cluster.node(2).peer.to_string(), "--timeout", "30s"];
     assert!(refused(cluster.node(5), &join).contains("was revoked"));
     let token = done(cluster.node(3), &["token", "create"]);
-    let (secret, _pin) = token.rsplit_once('.').unwrap();
-    let foreign = put(&home, "foreign", &format!("{secret}.{}", "0".repeat(64)));
+    let (secret, pin) = token.split('+').next().unwrap().rsplit_once('.').unwrap();
+    let foreign = put(&home, "foreign", &token.replace(pin, &"0".repeat(64)));
     cluster.node_mut(4).start_with(&[TOKEN_FILE, &foreign]);
     cluster.node(4).await_log("does not show a certificate of the CA");
     assert_eq!(members(&cluster), 3);

@@ -93,12 +93,11 @@ pub(in crate::commands) async fn user(
         "redis_cli": line,
         "redis_url": url,
     });
-    output.show(&object, &format!("{text}\nTo connect with redis-cli:\n"));
+    let trust = if credentials.ca.is_some() { ", with the same file as its CA" } else { "" };
+    output.show(&object, &format!("{text}\nFor an application{trust}:\n"));
     if !output.json {
         // A line that is wrapped could not be copied.
-        output.print(format!("  {line}\n").as_bytes());
-        let trust = if credentials.ca.is_some() { ", with the same file as its CA" } else { "" };
-        output.print(format!("For an application{trust}:\n  {url}\n").as_bytes());
+        output.print(format!("  {url}\nTo connect with redis-cli:\n  {line}\n").as_bytes());
     }
     Ok(())
 }
