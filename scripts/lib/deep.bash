@@ -36,6 +36,8 @@ add_simulator() {
     local simulator=$OPTIMISED_PROGRAMS/warlock-sim first=${WARLOCK_SEED:-1}
     add work simulator "$simulator" run --from "$first" --seeds 300
     add work "simulator with back ends" "$simulator" run --from "$first" --seeds 30 --backends
+    add work "simulator with stopped clocks" "$simulator" run --from "$first" --seeds 30 \
+        --stopped-clocks
     add work "simulator twice" "$simulator" run --from "$first" --seeds 20 --twice
     add work "simulator of rooms" "$simulator" rooms --from "$first" --seeds 300
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs seeds of the simulator on all cores, optimised and with every assertion on.
 #   scripts/stages/sim.sh [--seeds N] [--from S] [--minutes M] [--nodes N] [--backends] [--twice]
-#                         [--json] [--read-leases] [--etcd]
+#                         [--json] [--read-leases] [--etcd] [--stopped-clocks]
 #   scripts/stages/sim.sh replay SEED [--lines K] [--nodes N]
 #   scripts/stages/sim.sh rooms [--seeds N] [--from S] [--replay SEED]
 set -o errexit -o nounset -o pipefail

@@ -57,6 +57,7 @@ pub(crate) fn run(args: &RunArgs) -> ExitCode {
             backends: args.backends,
             read_leases: args.read_leases,
             etcd: args.etcd,
+            stopped_clocks: args.stopped_clocks,
             ..Options::default()
         },
         began: Instant::now(),

@@ -57,6 +57,9 @@ struct RunArgs {
     /// Have clients of etcd keys in every run, and not in one of twelve.
     #[arg(long)]
     etcd: bool,
+    /// Set `clock-free-reads` in every run, and freeze masters together with their clocks.
+    #[arg(long)]
+    stopped_clocks: bool,
     /// Threads, each with seeds of its own.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     threads: u16,
@@ -94,6 +97,9 @@ struct ReplayArgs {
     /// If that was given to `run`.
     #[arg(long)]
     etcd: bool,
+    /// If that was given to `run`.
+    #[arg(long)]
+    stopped_clocks: bool,
 }
 
 /// What `model` takes.
@@ -128,6 +134,7 @@ fn replay(args: &ReplayArgs) -> ExitCode {
         backends: args.backends,
         read_leases: args.read_leases,
         etcd: args.etcd,
+        stopped_clocks: args.stopped_clocks,
         trace_lines: args.lines,
     };
     let outcome = run_seed(args.seed, &options);

@@ -53,5 +53,7 @@ pub fn command(seed: u64, options: &Options) -> String {
     let backends = if options.backends { " --backends" } else { "" };
     let read_leases = if options.read_leases { " --read-leases" } else { "" };
     let etcd = if options.etcd { " --etcd" } else { "" };
-    format!("scripts/stages/sim.sh replay {seed}{nodes}{changes}{backends}{read_leases}{etcd}")
+    let clocks = if options.stopped_clocks { " --stopped-clocks" } else { "" };
+    let flags = [&nodes, &changes, backends, read_leases, etcd, clocks].concat();
+    format!("scripts/stages/sim.sh replay {seed}{flags}")
 }

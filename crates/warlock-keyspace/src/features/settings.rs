@@ -1,5 +1,7 @@
 //! Keeps the cluster settings, the memory limit and the feature version in a hidden database.
 
+use std::sync::atomic::Ordering;
+
 use warlock_data::base::limits::{self, PARTS};
 use warlock_data::base::version::Version;
 use warlock_resp::ReplyWriter;
@@ -117,6 +119,7 @@ pub fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     shared.limit_work(state.memory_max);
     shared.usage.set_ranking(state.settings.ranking());
     shared.settings.write().clone_from(&state.settings);
+    shared.clock_free_reads.store(state.settings.clock_free_reads, Ordering::Release);
     pins::load(keyspace);
 }
 

@@ -34,11 +34,13 @@ pub struct Settings {
     pub(crate) etcd_renewal_needs_login: bool,
     /// `None` stands for the default.
     pub budget: Option<u64>,
+    /// Whether the log confirms reads in place of a lease. No step depends on it.
+    pub(crate) clock_free_reads: bool,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 13] = [
+    pub const NAMES: [&str; 14] = [
         NOTIFIED,
         EVICTION,
         MEMORY_MAX,
@@ -52,6 +54,7 @@ impl Settings {
         ETCD_HISTORY,
         ETCD_RENEWAL,
         BUDGET,
+        CLOCK_FREE_READS,
     ];
 
     /// The setting that holds the length of the master lease. No step depends on it.
@@ -77,6 +80,7 @@ impl Settings {
             ETCD_HISTORY => self.etcd_history_bytes().to_string(),
             ETCD_RENEWAL => if self.renews_by_address() { "yes" } else { "no" }.to_owned(),
             BUDGET => self.batch_budget().to_string(),
+            CLOCK_FREE_READS => if self.clock_free_reads { "yes" } else { "no" }.to_owned(),
             MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
             Self::LEASE => self.lease_ms.unwrap_or(0).to_string(),
             LOCK_BYTES => self.lock_bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()),
@@ -106,6 +110,7 @@ impl Settings {
             ETCD_HISTORY => self.etcd_history = parse_etcd_history(value)?,
             ETCD_RENEWAL => self.etcd_renewal_needs_login = !parse_switch(value)?,
             BUDGET => self.budget = parse_budget(value)?,
+            CLOCK_FREE_READS => self.clock_free_reads = parse_switch(value)?,
             MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
             LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
             Self::LEASE => self.lease_ms = parse_lease(value)?,
@@ -423,6 +428,7 @@ pub(crate) const LOCK_BYTES: &str = "maxmemory-lock-bytes";
 pub const MODULE_COMMANDS: &str = "module-commands";
 
 pub(crate) const BUDGET: &str = "batch-budget";
+pub(crate) const CLOCK_FREE_READS: &str = "clock-free-reads";
 pub(crate) const ETCD_HISTORY: &str = "etcd-history-bytes";
 pub(crate) const ETCD_RENEWAL: &str = "etcd-renew-by-address";
 const UNLIMITED: &str = "unlimited";

@@ -8,7 +8,7 @@ pub mod unsettled;
 pub mod usage;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -61,6 +61,8 @@ pub struct Shared {
     /// Which table each database has.
     order: AtomicU64,
     pub settings: RwLock<Settings>,
+    /// A copy of that setting, which every read asks for.
+    pub clock_free_reads: AtomicBool,
     pub security: Security,
     counts: RwLock<Counts>,
     /// What has expired or was evicted since the start; no part of the state.
@@ -214,6 +216,7 @@ impl Shared {
             used_bytes: AtomicU64::new(0),
             order: AtomicU64::new(Order::default().0),
             work_max: AtomicU64::new(STEP_WORK_MAX),
+            clock_free_reads: AtomicBool::new(false),
             version: AtomicU32::new(Version::FIRST.number()),
             settings: RwLock::default(),
             security: Security::default(),

@@ -22,10 +22,9 @@ impl ReadTickets {
         self.last
     }
 
-    /// Returns the worker to answer, and the answer.
-    pub(crate) fn close(&mut self, read: u64, allowed: bool) -> Option<(usize, Answer)> {
-        let (worker, ticket) = self.open.remove(&read)?;
-        Some((worker, Answer::Indexed { ticket, allowed }))
+    /// Returns the worker to answer, and its own ticket.
+    pub(crate) fn close(&mut self, read: u64) -> Option<(usize, u64)> {
+        self.open.remove(&read)
     }
 }
 

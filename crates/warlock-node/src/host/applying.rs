@@ -58,6 +58,7 @@ impl Host {
             out.push(Effect::Fatal(Fatal::Engine(error.to_string())));
         }
         answer_all(machine.answers(), out);
+        answer_all(decided.chunks.iter().filter_map(|chunk| chunk.read_answer(true)), out);
         if machine.is_repeating {
             machine.timesheet().totals.clear();
             machine.timesheet().slow.clear();

@@ -161,6 +161,9 @@ impl Host {
             }
             WorkerRequest::PermitUnused => self.scheduling.grant(now, Occasion::Progress, out),
             WorkerRequest::Tell(bulletins) => self.workers.broadcast(bulletins, out),
+            WorkerRequest::Index { worker, ticket, .. } if !self.shared.store.trusts_clocks() => {
+                self.proposing.confirm_reads(now, (worker, ticket), out);
+            }
             WorkerRequest::Index { worker, ticket, needs } => {
                 let asks_master = self.shared.read_lease.held(|| now).is_none();
                 count(&self.shared.counters.reads_confirmed, asks_master.into());
@@ -210,7 +213,7 @@ impl Host {
             Notice::Apply { slot, batch, tickets } => self.apply(now, slot, batch, tickets, out),
             Notice::Failed { ticket, fate } => self.handle_failed(now, ticket, fate, out),
             Notice::ReadReady { ticket, allowed } => {
-                answer_all(self.proposing.reads.close(ticket, allowed), out);
+                self.proposing.handle_read_ready(now, ticket, allowed, out);
             }
             Notice::Serve(end) => {
                 self.shared.lease.publish(end);

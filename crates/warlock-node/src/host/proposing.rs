@@ -9,7 +9,7 @@ use warlock_store::{Directive, Feature};
 use super::{Effect, HostOptions, answer_all, count};
 use crate::api::replies::{NOT_EXECUTED, UNKNOWN};
 use crate::api::shared::Shared;
-use crate::api::worker::{Chunk, ConnectionId};
+use crate::api::worker::{Answer, Chunk, ConnectionId};
 use crate::apply::liveness::ClientLiveness;
 use crate::apply::machine::refusal;
 use crate::apply::proposer::Proposer;
@@ -54,6 +54,34 @@ impl Proposing {
         out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
     }
 
+    /// Confirms a worker's reads without a clock: an entry that is submitted after they have
+    /// arrived follows every write that was acknowledged before (L7).
+    pub(super) fn confirm_reads(
+        &mut self,
+        now: Instant,
+        (worker, ticket): (usize, u64),
+        out: &mut Vec<Effect>,
+    ) {
+        count(&self.shared.counters.reads_confirmed, 1);
+        self.submit(now, Chunk { worker, read_ticket: Some(ticket), ..Chunk::nudge(None) }, out);
+    }
+
+    /// Passes on the replica's verdict on reads, which relies on a lease.
+    pub(super) fn handle_read_ready(
+        &mut self,
+        now: Instant,
+        read: u64,
+        allowed: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some((worker, ticket)) = self.reads.close(read) else { return };
+        // A node that was behind may have learned of the setting while the reads waited.
+        if allowed && !self.shared.store.trusts_clocks() {
+            return self.confirm_reads(now, (worker, ticket), out);
+        }
+        out.push(Effect::Answer { worker, answer: Answer::Indexed { ticket, allowed } });
+    }
+
     /// Answers the clients whose commands were not applied on this node. Returns the permits of
     /// those that may still be.
     pub(super) fn handle_failed(
@@ -72,7 +100,7 @@ impl Proposing {
         };
         let chunk = self.proposer.resolve(ticket);
         self.liveness.note_failure(&chunk);
-        answer_all(refusal(&chunk, error), out);
+        answer_all(refusal(&chunk, error).or(chunk.read_answer(false)), out);
         self.resumer.note_resolved(ticket);
         self.uploads.failed(ticket);
         match fate {

@@ -236,6 +236,10 @@ impl World {
     }
 
     fn observe_serving(&mut self, index: NodeIndex, until: u64) {
+        if self.profile.stops_clocks && self.has_frozen {
+            // Leases overlap then, and only the histories of clients show a stale read.
+            return;
+        }
         let (id, time) = (self.nodes[index].id, self.time);
         let alone = self.checks.exclusion.observe_serving(id, time, until);
         self.note(alone);

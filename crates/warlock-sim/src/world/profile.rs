@@ -160,6 +160,8 @@ pub(super) struct FaultProfile {
     pub(super) workers: usize,
     /// In the end, one user sends slow commands beside another.
     pub(super) has_neighbours: bool,
+    /// Reads rely on no lease, so any clock may stop for any time.
+    pub(super) stops_clocks: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,
     /// Who holds read leases.
@@ -289,6 +291,9 @@ impl FaultProfile {
             profile.unreliable = 0;
             profile.weights = profile.weights.without_broken_promises();
         }
+        if profile.stops_clocks {
+            (profile.weights.freeze, profile.weights.upgrade) = (12, 0);
+        }
         profile.draw_tenants(Random::new(seed ^ QUOTAS));
         profile.with_priorities(Random::new(seed ^ RANKS))
     }
@@ -335,7 +340,7 @@ impl FaultProfile {
 
     fn draw_holders(&mut self, seed: u64, options: &Options) {
         let mut random = Random::new(seed ^ HOLDERS);
-        if !(random.chance(350) || options.read_leases) {
+        if self.stops_clocks || !(random.chance(350) || options.read_leases) {
             return;
         }
         // A long command that was held up makes the next one rest as long, so none may be long.
@@ -432,6 +437,7 @@ impl FaultProfile {
             lacks_room: false,
             workers: 1,
             has_neighbours: false,
+            stops_clocks: options.stopped_clocks,
             promise_bytes_max: PROMISE_BYTES_MAX,
             holders: Holders::default(),
             regions: Regions::default(),

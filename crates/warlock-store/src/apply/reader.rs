@@ -293,6 +293,13 @@ impl Reader {
         read(&self.shared.settings.read())
     }
 
+    /// Whether reads may rely on a lease, and so on clocks. Otherwise the log confirms them (L7).
+    #[must_use]
+    #[inline]
+    pub fn trusts_clocks(&self) -> bool {
+        !self.shared.clock_free_reads.load(Ordering::Acquire)
+    }
+
     /// Whether the feature is in force.
     #[must_use]
     #[inline]

@@ -121,7 +121,7 @@ static EARLIER: &[Differences] = &[
         version: 4,
         missing_commands: &[],
         missing_directives: &["OVERDUE"],
-        missing_settings: &[],
+        missing_settings: &["clock-free-reads"],
         functions: &[],
         lengths: &[],
         summaries: &[],

@@ -3,7 +3,7 @@
 use warlock_data::access::{Access, Fingerprint};
 
 use crate::keyspace::settings::{
-    BUDGET, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings,
+    BUDGET, CLOCK_FREE_READS, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings,
 };
 
 /// The counts of one export.
@@ -52,6 +52,7 @@ impl Exported {
         let names = Settings::NAMES.into_iter().filter(|name| {
             ![BUDGET, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings::LEASE]
                 .contains(name)
+                && *name != CLOCK_FREE_READS
                 && settings.get(name) != usual.get(name)
         });
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();

@@ -128,6 +128,9 @@ impl ReadGrant {
             ReadLevel::Any => true,
         };
         let (basis, outlook) = match self.stage {
+            Stage::Idle if !shared.store.trusts_clocks() => {
+                (level == ReadLevel::Any).then_some((Basis::Staleness, None))?
+            }
             Stage::Idle if shared.lease.held(|| front.now()).is_some() => {
                 (Basis::MasterLease, None)
             }

@@ -142,6 +142,9 @@ impl World {
     /// and clocks are exact, and a longer one strikes only who neither leads nor stands for
     /// election; its grants only last longer then, which is safe.
     pub(super) fn freeze(&mut self, index: NodeIndex) {
+        if self.profile.stops_clocks {
+            return self.freeze_master(index);
+        }
         let exact = self.nodes.iter().all(|node| node.clock.is_exact());
         let Some(process) = &self.nodes[index].process else { return };
         let leader = &process.node.leader;
@@ -159,6 +162,21 @@ impl World {
         if !is_bystander && recent.is_some_and(|at| at + 4 * lease > self.time) {
             return;
         }
+        self.freeze_for(index, longest);
+    }
+
+    /// Freezes the master, or else this node, for up to eight leases. A node that still relies on
+    /// leases is asked to set `clock-free-reads` instead (L7).
+    fn freeze_master(&mut self, other: NodeIndex) {
+        let index = self.serving().filter(|_| self.random.chance(700)).unwrap_or(other);
+        match self.nodes[index].process.as_ref().map(|it| it.shared.store.trusts_clocks()) {
+            Some(true) => self.configure(index, "clock-free-reads", "yes"),
+            Some(false) => self.freeze_for(index, Self::TIMING.lease().nanos() * 8),
+            None => {}
+        }
+    }
+
+    fn freeze_for(&mut self, index: NodeIndex, longest: u64) {
         self.counters.freeze += 1;
         self.observe_freeze();
         let span = self.random.between(longest / 20, longest);

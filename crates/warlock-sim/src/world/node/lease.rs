@@ -1,5 +1,7 @@
 //! Operators change the length of the lease, for the cluster and in the settings of single nodes.
 
+use std::fmt::Display;
+
 use warlock_node::ToAcceptor;
 use warlock_node::api::worker::{Chunk, WorkerRequest};
 use warlock_node::assembly::Embedder;
@@ -27,8 +29,8 @@ impl World {
     }
 
     /// Has a node propose a cluster setting.
-    pub(in super::super) fn configure(&mut self, index: NodeIndex, name: &str, value: u64) {
-        let (changes, mut chunk) = (format!("{name}\n{value}\n"), Chunk::default());
+    pub(in super::super) fn configure(&mut self, index: NodeIndex, name: &str, to: impl Display) {
+        let (changes, mut chunk) = (format!("{name}\n{to}\n"), Chunk::default());
         Directive::Configure(changes.as_bytes()).encode(&mut chunk.entries);
         let request = WorkerRequest::Write(chunk);
         self.embedded(index).with_host(|host, now, out| host.handle_ask(now, request, out));

@@ -46,6 +46,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
         |front| front.limits.request.request_length.to_string(),
         Setting("client.request_bytes_max"),
     ),
+    ("clock-free-reads", |_| String::new(), Cluster),
     ("cluster-enabled", |_| "no".to_owned(), Never("every node has all keys")),
     ("consensus.lease_ms", |_| String::new(), Cluster),
     ("databases", |_| DATABASES.to_string(), Never("the number of databases is fixed")),
