@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// By how many parts of a million log time may be faster than true time: all nodes have the same
 /// true clock, which is read in whole microseconds, and the shortest wait is one of 20 ms.
-const RATE_ERROR_PPM: u64 = 100;
+pub(crate) const RATE_ERROR_PPM: u64 = 100;
 
 /// Producers, consumers, subscribers and caches at work. They stop when this is dropped.
 #[derive(Debug)]

@@ -14,13 +14,18 @@
 
 use std::fs;
 use std::mem;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tempfile::NamedTempFile;
+
 use super::Options;
+use super::endpoints::{Certificates, Endpoints};
 use super::fault::{Fault, Kind, Target};
 use super::links::Links;
+use super::setup::Setup;
 use super::shortage::Shortage;
 use super::slow::Slowness;
 use super::versions::Versions;
@@ -55,6 +60,9 @@ pub(super) struct Arena {
     names: Vec<u16>,
     outages: Outages,
     versions: Option<Versions>,
+    pub(super) setup: Setup,
+    /// The certificate of all nodes and its key, if they have one.
+    certificate: NamedTempFile,
 }
 
 /// When no process ran at all, for after that the clock of the log may step.
@@ -92,8 +100,17 @@ impl Arena {
             .set("client.request_timeout_ms", "1500")
             .set("wal.segment_bytes", "1048576")
             .set("wal.snapshot_after_bytes", "8388608");
-        for (key, value) in &options.settings {
+        let setup = Setup::drawn(options);
+        let certificate = NamedTempFile::new().expect("a file can be made");
+        for (key, value) in &setup.settings {
             builder = builder.set(key, value);
+        }
+        if setup.has_tls {
+            let path = format!("\"{}\"", certificate.path().display());
+            builder = builder.set("tls.cert_file", &path).set("tls.key_file", &path);
+        }
+        if setup.has_etcd {
+            builder = builder.with_etcd();
         }
         if let Some(old) = &options.old_programs {
             builder = builder.programs(old);
@@ -103,12 +120,23 @@ impl Arena {
         }
         let outages = Outages::new(nodes);
         let cluster = builder.prepare();
+        certify(&cluster.nodes, certificate.path());
         let clocks = cluster.nodes.iter().map(WallClock::of).collect();
         let (busy, lately_short) = (Vec::new(), Vec::new());
         let names = (1..=nodes).collect();
         let versions = options.old_programs.clone().map(Versions::new);
-        let mut arena =
-            Self { cluster, disks, clocks, busy, lately_short, names, outages, versions };
+        let mut arena = Self {
+            cluster,
+            disks,
+            clocks,
+            busy,
+            lately_short,
+            names,
+            outages,
+            versions,
+            setup,
+            certificate,
+        };
         for id in 1..=nodes {
             arena.wrap(id, 0);
             arena.cluster.node_mut(id).start();
@@ -123,6 +151,10 @@ impl Arena {
         if options.kinds.contains(&Kind::Short(Shortage::Memory)) {
             arena.take_ballast().expect("a cluster without faults takes a write");
         }
+        if arena.setup.has_clock_free_reads {
+            let set = arena.operate(&["CONFIG", "SET", "clock-free-reads", "yes"]);
+            set.expect("a cluster without faults takes a setting");
+        }
         if options.disks_ignore_syncs {
             arena.disks.iter().for_each(|disk| disk.ignore_syncs());
         }
@@ -132,6 +164,13 @@ impl Arena {
     /// The nodes, the one with number 1 first.
     pub(super) fn nodes(&self) -> &[Node] {
         &self.cluster.nodes
+    }
+
+    /// How clients reach one port of the nodes.
+    pub(super) fn endpoints(&self, port: fn(&Node) -> SocketAddr) -> Endpoints {
+        let ca = self.setup.has_tls.then(|| self.certificate.path().to_owned());
+        let certificates = ca.map(|ca| Certificates { ca, ..Certificates::default() });
+        Endpoints::new(self.nodes().iter().map(port).collect(), certificates)
     }
 
     /// The node at a place.
@@ -643,6 +682,13 @@ impl InForce {
             |kind| matches!(kind, Kind::Short(shortage) if shortage.last_words().is_some());
         if may_end(self.fault.kind()) { &self.nodes } else { &[] }
     }
+}
+
+/// Writes one certificate for all `nodes`, and its key.
+fn certify(nodes: &[Node], path: &Path) {
+    let names = Vec::from_iter(nodes.iter().map(|node| node.client.ip().to_string()));
+    let made = rcgen::generate_simple_self_signed(names).expect("they are addresses");
+    fs::write(path, made.cert.pem() + &made.signing_key.serialize_pem()).expect("it is a file");
 }
 
 /// Stops unless a program can be shown another time since boot without a process of its own.

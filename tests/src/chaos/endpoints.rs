@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::pki_types::ServerName;
-use rustls::{ClientConnection, StreamOwned};
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use warlock_support::client::Client;
 
 use crate::{Http, Transport};
@@ -24,7 +24,7 @@ pub(super) type Connection = Client<Box<dyn Transport>>;
 pub struct Certificates {
     /// The authorities to trust.
     pub ca: PathBuf,
-    /// A certificate that logs the client in, and its key.
+    /// A certificate that logs the client in, and its key. Without one, the path is empty.
     pub identity: PathBuf,
 }
 
@@ -36,12 +36,11 @@ pub(super) struct Endpoints {
 }
 
 impl Endpoints {
-    pub(super) const fn plain(addresses: Vec<SocketAddr>) -> Self {
-        Self { addresses, certificates: None }
-    }
-
-    pub(super) const fn secured(addresses: Vec<SocketAddr>, certificates: Certificates) -> Self {
-        Self { addresses, certificates: Some(certificates) }
+    pub(super) const fn new(
+        addresses: Vec<SocketAddr>,
+        certificates: Option<Certificates>,
+    ) -> Self {
+        Self { addresses, certificates }
     }
 
     pub(super) fn addresses(&self) -> &[SocketAddr] {
@@ -54,6 +53,13 @@ impl Endpoints {
         self.addresses.iter().map(alone).collect()
     }
 
+    pub(super) fn tls(&self) -> io::Result<Option<ClientConfig>> {
+        let Some(Certificates { ca, identity }) = &self.certificates else { return Ok(None) };
+        let has_identity = !identity.as_os_str().is_empty();
+        let identity = has_identity.then(|| fs::read_to_string(identity)).transpose()?;
+        Http::tls_config(&fs::read_to_string(ca)?, identity.as_deref()).map(Some)
+    }
+
     /// Connects to the node at this position.
     pub(super) fn connect(&self, position: usize) -> io::Result<Connection> {
         let address = self.addresses[position];
@@ -61,11 +67,7 @@ impl Endpoints {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         stream.set_write_timeout(Some(PATIENCE))?;
-        let Some(Certificates { ca, identity }) = &self.certificates else {
-            return Ok(Client::over(Box::new(stream)));
-        };
-        let (ca, identity) = (fs::read_to_string(ca)?, fs::read_to_string(identity)?);
-        let mut config = Http::tls_config(&ca, Some(&identity))?;
+        let Some(mut config) = self.tls()? else { return Ok(Client::over(Box::new(stream))) };
         config.alpn_protocols.clear();
         let session = ClientConnection::new(Arc::new(config), ServerName::from(address.ip()));
         Ok(Client::over(Box::new(StreamOwned::new(session.map_err(io::Error::other)?, stream))))

@@ -89,6 +89,8 @@ pub(super) struct Meter {
     pub(super) recovery_ms_max: AtomicU64,
     /// What those got who wait and listen, once it was judged and found good.
     pub(super) audience: OnceLock<actors::Tally>,
+    /// The same of the clients of etcd.
+    pub(super) etcd: OnceLock<super::EtcdTally>,
     anomaly: Mutex<Option<String>>,
     in_force: Mutex<String>,
     faults: Mutex<BTreeMap<Kind, u64>>,
@@ -113,6 +115,7 @@ impl Meter {
             local_reads: AtomicU64::new(0),
             recovery_ms_max: AtomicU64::new(0),
             audience: OnceLock::new(),
+            etcd: OnceLock::new(),
             anomaly: Mutex::default(),
             in_force: Mutex::default(),
             faults: Mutex::default(),

@@ -7,6 +7,7 @@
 //! 16 workers ---- RESP -----------'      every operation, and what came of it
 //!     '--> keys: generations of short histories --> judge: checkers of warlock-sim
 //! audience: waits, listens, caches --> journal --> the same
+//! clients of etcd ---- gRPC: calls and watches --> the same
 //! ```
 //!
 //! The plan depends on the seed alone. What the faults meet does not: processes are scheduled by
@@ -18,6 +19,7 @@ mod arena;
 mod checks;
 mod conductor;
 mod endpoints;
+mod etcd;
 mod fault;
 mod folder;
 mod holders;
@@ -29,6 +31,7 @@ mod plan;
 mod random;
 mod record;
 mod report;
+mod setup;
 mod shortage;
 mod slow;
 mod versions;
@@ -50,6 +53,7 @@ use crate::{Audience, Programs};
 use arena::Arena;
 use conductor::{Conductor, Interrupt};
 use endpoints::Endpoints;
+use etcd::EtcdClients;
 use holders::Placer;
 use judge::Judge;
 use keys::Keys;
@@ -60,6 +64,7 @@ use worker::{Caller, Worker};
 
 pub use accidents::Accident;
 pub use endpoints::Certificates;
+pub use etcd::EtcdTally;
 pub use fault::Kind;
 pub use meter::Counts;
 pub use random::Random;
@@ -193,7 +198,9 @@ fn perform(
     meter: &Arc<Meter>,
     audience: &Audience,
 ) -> Judge {
-    let nodes = Endpoints::plain(arena.nodes().iter().map(|node| node.client).collect());
+    meter.tell(&format!("nodes have {}", arena.setup));
+    let etcd = arena.setup.has_etcd.then(|| EtcdClients::start(arena, meter, options.seed));
+    let nodes = arena.endpoints(|node| node.client);
     let keys = Arc::new(Keys::new(options.seed));
     let load = Load::start(options, &nodes, &keys, meter);
     let reporter = Reporter::start(Arc::clone(meter), Arc::clone(&keys));
@@ -215,6 +222,11 @@ fn perform(
     }
     meter.end();
     load.join(meter);
+    match etcd.map(|clients| clients?.close()) {
+        Some(Ok(tally)) => _ = meter.etcd.get_or_init(|| tally),
+        Some(Err(what)) => meter.fail(what),
+        None => {}
+    }
     let mut judge = judging.join().expect("judging does not panic");
     if !interrupted.is_raised()
         && meter.anomaly().is_none()

@@ -12,7 +12,7 @@ use warlock_checkers::actors::Tally;
 
 use super::keys::Keys;
 use super::meter::{Counts, Meter};
-use super::{UNKNOWN_PERCENT_MAX, Verdict};
+use super::{EtcdTally, UNKNOWN_PERCENT_MAX, Verdict};
 
 /// Time between two lines.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -39,6 +39,8 @@ pub struct Figures {
     pub local_reads: u64,
     /// What those got who wait and listen, if that was judged and found good.
     pub audience: Option<Tally>,
+    /// The same of the clients of etcd.
+    pub etcd: Option<EtcdTally>,
     /// Longest time from the last fault of an episode to the first acknowledged write, in
     /// milliseconds.
     pub recovery_ms_max: u64,
@@ -115,6 +117,7 @@ impl Figures {
             checked: meter.checked.load(Ordering::Relaxed),
             local_reads: meter.local_reads.load(Ordering::Relaxed),
             audience: meter.audience.get().copied(),
+            etcd: meter.etcd.get().copied(),
             recovery_ms_max: meter.recovery_ms_max.load(Ordering::Relaxed),
             faults: meter.faults(),
         }
@@ -125,6 +128,7 @@ impl Figures {
         let counts =
             self.audience.map(|it| [it.popped, it.delivered, it.messages, it.invalidations]);
         let was_idle = counts.is_none_or(|counts| counts.contains(&0))
+            || self.etcd.is_some_and(|it| it.revisions == 0 || it.events == 0)
             || (has_holders && self.local_reads == 0);
         if self.faults.is_empty() || self.undisturbed.ok == 0 || self.checked == 0 || was_idle {
             return Verdict::NotRun(format!("nothing was tried:\n{self}"));
@@ -159,6 +163,9 @@ impl fmt::Display for Figures {
         }
         if let Some(tally) = self.audience {
             writeln!(f, "waiting and listening: {tally}")?;
+        }
+        if let Some(tally) = self.etcd {
+            writeln!(f, "etcd: {tally}")?;
         }
         writeln!(f, "longest recovery: {} ms to the first write", self.recovery_ms_max)?;
         let faults = self.faults.iter().map(|(name, count)| format!("{name} {count}"));

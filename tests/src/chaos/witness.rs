@@ -30,7 +30,7 @@ pub fn witness(
     options: &Options,
     finished: &AtomicBool,
 ) -> Verdict {
-    let nodes = Endpoints::secured(addresses, certificates);
+    let nodes = Endpoints::new(addresses, Some(certificates));
     let (meter, keys) = (Arc::new(Meter::new()), Arc::new(Keys::new(options.seed)));
     // The times of the faults are not known here.
     meter.disturb();

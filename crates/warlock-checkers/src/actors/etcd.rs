@@ -13,7 +13,7 @@ use super::{Actor, Role};
 use crate::random::Random;
 
 /// The time to live of every lease. It is the shortest there is.
-pub(crate) const LEASE_SECONDS: u64 = 2;
+pub const LEASE_SECONDS: u64 = 2;
 
 /// All calls of a run, and what the clients have learnt from them.
 #[derive(Debug, Default)]
@@ -94,7 +94,7 @@ impl Calls {
         }
     }
 
-    fn next_write(&self, random: &mut Random) -> Request {
+    pub fn next_write(&self, random: &mut Random) -> Request {
         let with = self.operands(random);
         match random.below(40) {
             _ if self.overflows && !self.is_budget_set => Request::SetBudget,
@@ -106,7 +106,7 @@ impl Calls {
         }
     }
 
-    fn next_read(&self, random: &mut Random) -> Request {
+    pub fn next_read(&self, random: &mut Random) -> Request {
         let (with, count) = (self.operands(random), random.pick(&[1, 2, 5, 20]));
         match random.below(10) {
             kind if kind == 0 || self.must_list => Request::Read(Operation::LIST, with),

@@ -31,8 +31,8 @@ pub enum Operation {
 pub struct Comparison {
     pub field: &'static str,
     pub span: Span,
-    pub(crate) relation: &'static str,
-    pub(crate) operand: i64,
+    pub relation: &'static str,
+    pub operand: i64,
 }
 
 impl Operation {
