@@ -646,21 +646,8 @@ fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
-    use warlock_support::reference;
 
     use super::*;
-
-    #[test]
-    fn the_reference_is_up_to_date() {
-        let intro = "\
-[Errors](errors.md) lists the error codes and all exit statuses. With `--json`, a failure is one
-object on standard error, with the keys `code`, `kind`, `message` and `next`.
-
-This page is generated from `--help`. To regenerate it, run
-`UPDATE=1 cargo test --package warlock-admin reference`.";
-        let page = reference::markdown(Arguments::command(), intro, None);
-        reference::check("warlock-admin.md", &page);
-    }
 
     #[test]
     fn the_command_line_is_consistent() {

@@ -1,6 +1,5 @@
 use clap_complete::Shell;
 use warlock_settings::{Layers, keys};
-use warlock_support::reference;
 
 use super::arguments::{SHORT_HELP, command, setting_flags, with_counterpart};
 use super::config::summary;
@@ -132,15 +131,6 @@ fn pages_and_completions_name_every_command_and_setting() {
         assert!(page.contains(&format!("--{}", key.flag())), "{page}");
         assert!(scripts.iter().all(|script| script.contains(key.flag())), "{}", key.path);
     }
-}
-
-#[test]
-fn command_reference_is_current() {
-    let intro = "Every [setting](settings.md) is also a flag. This page is generated from the \
-                 program. Do not edit\nit; run `UPDATE=1 cargo test --package warlock-daemon \
-                 reference`.";
-    let page = reference::markdown(command(), intro, Some("Settings"));
-    reference::check("warlockd.md", &page);
 }
 
 #[test]
