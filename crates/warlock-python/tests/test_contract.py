@@ -1,4 +1,4 @@
-"""The rules of docs/reference/lock-clients.md. Each scenario hits all clients at once."""
+"""The rules of docs/internals/lock-clients.md. Each scenario hits all clients at once."""
 
 import json
 import os

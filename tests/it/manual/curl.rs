@@ -11,7 +11,7 @@ use super::page::Page;
 const GATEWAY_DISTANCE: u16 = 300;
 
 #[test]
-fn keys_locks_and_commands_work_through_a_kill_of_the_master() {
+fn keys_locks_commands_feeds_and_logins_work_through_a_kill_of_the_master() {
     needs!("curl", "jq");
     let cluster = DevCluster::start(&[]);
     run(&Page::read("docs/using/http.md"), &cluster);
@@ -24,20 +24,6 @@ fn a_hyperty_is_registered_and_found_through_a_kill_of_the_master() {
     let cluster = DevCluster::start(&["--registry.enabled", "true"]);
     run(&Page::read("docs/using/registry.md"), &cluster);
     await_one_kill(&cluster);
-}
-
-#[test]
-fn a_feed_is_followed_through_a_kill_of_the_master() {
-    needs!("curl", "jq");
-    let cluster = DevCluster::start(&[]);
-    run(&Page::read("docs/using/http-feeds.md"), &cluster);
-    await_one_kill(&cluster);
-}
-
-#[test]
-fn passwords_tokens_and_tickets_log_in() {
-    needs!("curl", "jq");
-    run(&Page::read("docs/using/http-logins.md"), &DevCluster::start(&["--nodes", "1"]));
 }
 
 /// Runs all examples of a page in one shell, which ends at the first command that fails.

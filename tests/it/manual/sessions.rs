@@ -52,8 +52,6 @@ fn the_lock_and_session_examples_print_what_they_show() {
     let cluster = Cluster::start();
     let page = concat!(
         include_str!("../../../docs/using/native-locks.md"),
-        include_str!("../../../docs/using/sessions.md"),
-        include_str!("../../../docs/using/exactly-once.md"),
         include_str!("../../../docs/using/locks.md"),
         include_str!("../../../docs/using/transactions.md")
     );
