@@ -1,4 +1,4 @@
-"""Follows docs/operating/patroni.md, with Patroni's default times."""
+"""Follows docs/operating/etcd.md, with Patroni's default times."""
 
 import time
 from pathlib import Path

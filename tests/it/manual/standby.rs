@@ -31,8 +31,7 @@ fn a_standby_site_takes_over_and_hands_back() {
     let granted_again = acquire(&mut machines, 4, "lost", "second");
     assert!(granted_again > lost, "{granted_again} does not fence {lost}");
 
-    let [as_voter] = page.take("Grow to three voters");
-    let [_, _, start] = page.take("Add the observer");
+    let [_, _, start, as_voter] = page.take("Clusters made by hand");
     for number in 5..=6 {
         prepare_join(&page, &mut machines, 4, number, number);
         machines.configure(number, as_voter);
@@ -60,7 +59,7 @@ fn secured_first_site() -> Machines {
 
 /// Gives a machine a token of `member`, and the settings of an observer with the id `node`.
 fn prepare_join(page: &Page, machines: &mut Machines, member: u16, number: u16, node: u16) {
-    let [create_token, settings, _] = page.take("Add the observer");
+    let [create_token, settings, _, _] = page.take("Clusters made by hand");
     machines.run(member, create_token);
     machines.copy(TOKEN, member, number);
     machines.delete_initial_members(number);
@@ -70,7 +69,7 @@ fn prepare_join(page: &Page, machines: &mut Machines, member: u16, number: u16, 
 
 /// Starts the node of a machine, and waits until the cluster lists it as an observer that is up.
 fn start_observer(page: &Page, machines: &mut Machines, number: u16) {
-    let [_, _, start] = page.take("Add the observer");
+    let [_, _, start, _] = page.take("Clusters made by hand");
     let [status] = page.take("Watch the lag");
     machines.run(number, start);
     eventually("the observer has caught up", || {
