@@ -7,9 +7,17 @@ use super::page::Page;
 
 pub(super) const HEALTHY: &str = "healthy, survives 1 failure";
 
-/// Follows "Three machines by hand", and stores one key.
+/// The sections of `membership.md` that leave the members as they are.
+const MAINTENANCE: [&str; 4] = [
+    "Check that a node can be stopped",
+    "Restart a node",
+    "Transfer leadership",
+    "Change settings",
+];
+
+/// Follows "Set up a cluster by hand", and stores one key.
 fn three_machines() -> Machines {
-    let page = Page::read("docs/operating/install.md");
+    let page = Page::read("docs/operating/by-hand.md");
     let [_, open] = page.take("Let clients in");
     let mut machines = three_protected_machines();
     machines.run(1, open);
@@ -18,7 +26,7 @@ fn three_machines() -> Machines {
 
 /// The same up to "Let clients in". The stand-ins for all machines are on loopback.
 pub(super) fn three_protected_machines() -> Machines {
-    let page = Page::read("docs/operating/install.md");
+    let page = Page::read("docs/operating/by-hand.md");
     let [settings] = page.take("Configure the nodes");
     let [start, check] = page.take("Start the nodes");
     let [join] = page.take("Prevent a second bootstrap");
@@ -67,8 +75,9 @@ fn await_nodes(machines: &mut Machines, nodes: &[&str]) {
 #[test]
 fn a_cluster_is_installed_and_maintained() {
     let mut machines = three_machines();
-    let page = Page::read("docs/operating/maintenance.md");
-    for example in page.all().chain(Page::read("docs/operating/backends.md").all()) {
+    let page = Page::read("docs/operating/membership.md");
+    let maintenance = MAINTENANCE.into_iter().flat_map(|heading| page.section(heading));
+    for example in maintenance.chain(Page::read("docs/operating/capacity.md").all()) {
         machines.await_status(1, HEALTHY);
         machines.run(3, example);
     }
@@ -90,13 +99,12 @@ fn a_cluster_is_installed_and_maintained() {
 #[test]
 fn a_protected_cluster_gets_a_user_and_a_node_with_a_token() {
     let mut machines = three_protected_machines();
-    let install = Page::read("docs/operating/install.md");
-    let [secure, _] = install.take("Let clients in");
+    let page = Page::read("docs/operating/by-hand.md");
+    let [secure, _] = page.take("Let clients in");
     machines.run(1, secure);
     let password = machines.run(1, "sed -n 's/^password = //p' app.credentials");
     machines.connect(2).ok(&["AUTH", "app", password.trim()]);
 
-    let page = Page::read("docs/operating/membership.md");
     let [settings, start] = page.take("Add a node");
     let [create, token_file, manage] = page.take("Join tokens");
     machines.run(1, create);
@@ -114,7 +122,7 @@ fn a_protected_cluster_gets_a_user_and_a_node_with_a_token() {
 
 #[test]
 fn a_cluster_begins_with_tls_and_users() {
-    let page = Page::read("docs/operating/install.md");
+    let page = Page::read("docs/operating/by-hand.md");
     let [settings] = page.take("Configure the nodes");
     let [start, _] = page.take("Start the nodes");
     let [create, files, check] = page.take("Begin with TLS and users");
@@ -207,16 +215,29 @@ fn a_cluster_is_recovered_from_one_node() {
 #[test]
 fn nodes_are_added_replaced_and_removed() {
     let mut machines = three_machines();
+    let by_hand = Page::read("docs/operating/by-hand.md");
+    let [settings, start] = by_hand.take("Add a node");
+    let [restart] = by_hand.take("Rejoin a node");
+    let [readdress] = by_hand.take("Change a node's address");
+    // The tests above run these.
+    let [_] = by_hand.take("Configure the nodes");
+    let [_, _] = by_hand.take("Start the nodes");
+    let [_] = by_hand.take("Prevent a second bootstrap");
+    let [_, _] = by_hand.take("Let clients in");
+    let [_, _, _] = by_hand.take("Begin with TLS and users");
+    let [_, _, _] = by_hand.take("Join tokens");
+    by_hand.assert_all_taken();
     let page = Page::read("docs/operating/membership.md");
-    let [settings, start] = page.take("Add a node");
-    let [_, _, _] = page.take("Join tokens");
-    let [_] = page.take("Add or replace a machine");
+    for heading in MAINTENANCE {
+        let [_] = page.take(heading);
+    }
+    let [_] = page.take("Add a node");
     let [promote] = page.take("Add an observer");
     let [replace] = page.take("Replace a node");
     let [remove] = page.take("Remove a node");
-    let [remove_lost, restart] = page.take("Replace a node that lost its data");
+    let [remove_lost] = page.take("Replace a node that lost its data");
     let [reset] = page.take("Reset a node");
-    let [_, _, readdress] = page.take("Change a node's address");
+    let [_, _] = page.take("Change a node's address");
     page.assert_all_taken();
     let add_observer = |machines: &mut Machines, number| {
         machines.delete_initial_members(number);
