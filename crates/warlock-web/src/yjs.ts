@@ -32,7 +32,18 @@ type Requests = Map<number, (refusal?: string) => void>;
 const requestsOf = new WeakMap<Provider, Requests>();
 let lastNumber = 0;
 
-/** Makes a provider that has the login of `warlock`, and that moves on when its node fails. */
+/**
+ * Makes a provider that has the login of `warlock`, and that moves on when its node fails. It takes
+ * 30 seconds to notice a machine that has vanished without closing the connection.
+ *
+ * Documents have the format of Yjs 13, and a subdocument needs a provider of its own. A name has at
+ * most 1,024 bytes. Once a document has 24 MiB, only deletions are stored, and refused changes
+ * follow when they fit. An awareness state of more than 32 KiB is dropped.
+ *
+ * The gateway closes the connection with 4400 after an update that is malformed or nested more than
+ * 1,000 levels deep, with 4413 after one of more than 24 MiB, and with 4409 or 4400 if the key
+ * holds something else.
+ */
 export async function openDocument<Doc, P extends Provider>(
   warlock: Warlock,
   Class: new (url: string, name: string, doc: Doc, options: ProviderOptions) => P,
@@ -59,8 +70,12 @@ export async function openDocument<Doc, P extends Provider>(
 }
 
 /**
- * Resolves when all changes that this client has made so far are on the disks of a majority. It
- * waits while the provider is offline, and fails if the gateway refuses the changes.
+ * Resolves when all changes that this client has made so far are on the disks of a majority, with
+ * the updates that they build on. It takes any `WebsocketProvider` of a gateway, and waits while
+ * that is offline.
+ *
+ * It fails with `not-saved` if the gateway has refused a change, or if you disconnect or destroy
+ * the provider or the document.
  */
 export function saved(provider: Provider): Promise<void> {
   const requests = requestsOf.get(provider) ?? listen(provider);

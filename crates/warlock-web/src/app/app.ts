@@ -36,7 +36,10 @@ export interface AppEvents<State> {
   state: State;
   /** The page has caught up with a node. */
   connect: undefined;
-  /** It has lost its node. Calls wait, unless the code is `outdated`. */
+  /**
+   * It has lost its node, and calls wait. After the codes `outdated`, `NOPERM` and `WRONGTYPE` they
+   * fail instead. `damaged` means that the stream has lost entries, and must be deleted.
+   */
   disconnect: WarlockError;
   /** A plain message of any page, this one included. */
   message: unknown;
@@ -101,6 +104,7 @@ export class App<State extends object, Operations extends Record<string, Operati
     return this.#shown.state;
   }
 
+  /** Whether `state` is current. */
   get isConnected(): boolean {
     return this.#isConnected;
   }
@@ -120,8 +124,11 @@ export class App<State extends object, Operations extends Record<string, Operati
   }
 
   /**
-   * Has every page apply an operation, once. It resolves with the result when this page has applied
-   * it, and waits for as long as there is no master.
+   * Has every page apply an operation, once. It resolves with the result when the call is stored
+   * and this page has applied it, and waits for as long as there is no master. It fails with what
+   * the operation throws, or with `skipped` if the result is no longer known.
+   *
+   * A call has at most 2 MiB, and 10,000 may wait. One that waits when its page closes may be lost.
    */
   async call<Name extends keyof Operations & string>(
     operation: Name,
@@ -145,7 +152,7 @@ export class App<State extends object, Operations extends Record<string, Operati
     return result as ReturnType<Operations[Name]>;
   }
 
-  /** Sends a value to the pages that listen for `message` now. It is not stored. */
+  /** Sends up to 60 KiB of JSON to the pages that listen for `message` now. It is not stored. */
   async send(data: unknown): Promise<void> {
     const warlock = await this.#client;
     const topic = this.#key(warlock, 'messages');
@@ -156,6 +163,7 @@ export class App<State extends object, Operations extends Record<string, Operati
     await warlock.command('PUBLISH', topic, text);
   }
 
+  /** Stops. Calls that still wait fail with the outcome `unknown`. */
   async close(): Promise<void> {
     this.#stop(closedError());
     await this.#client.then((warlock) => warlock.close()).catch(() => undefined);

@@ -31,10 +31,24 @@ export interface Context {
 export type Operation<State> = (state: State, params: any, context: Context) => unknown;
 
 export interface Definition<State, Operations> {
-  /** The first state: an object that JSON can hold, or a function that returns one. */
+  /**
+   * The first state: an object that JSON can hold, or a function that returns one. It is stored
+   * only once, so an operation that is added later must create its own fields.
+   */
   init: State | (() => State);
+  /**
+   * Each must give the same result on every page, and must not be `async`. One that throws changes
+   * nothing. So does one that grows the state beyond 2 million characters of JSON.
+   */
   operations: Operations;
-  /** Raise it when an operation changes. Pages with a lower one then stop, and do not diverge. */
+  /**
+   * Raise it when the operations change. At the first call of a higher version, or of an operation
+   * that it lacks, a page stops with `outdated` and should reload.
+   *
+   * Keep the meaning of existing operations: a page that loads runs its own code on up to about
+   * 1,000 past calls. To roll back, deploy the old code with a still higher version. It skips the
+   * calls of operations that it lacks.
+   */
   version?: number;
 }
 

@@ -11,7 +11,10 @@ type AnyApp = App<object, Record<string, (state: object, params?: unknown) => un
 
 let registered: AnyApp | undefined;
 
-/** Starts to follow the state with this name. An app may have several. */
+/**
+ * Starts to follow the state with this name. An app may have several. The calls are stored in the
+ * stream `NAME:calls` below the app's prefix; deleting it resets the state on all pages.
+ */
 export function register<State extends object, Operations extends Record<string, Operation<State>>>(
   name: string,
   definition: Definition<State, Operations & Record<string, Operation<State>>>,

@@ -5,9 +5,12 @@ import { builtin, nodeProcess, type Modules, type Pems } from './system.js';
 const FILE_BYTES_MAX = 1024 * 1024;
 
 export interface LoginFiles {
-  /** The path of a credentials file, as `warlock-admin user add` writes it. Only in Node. */
+  /**
+   * The path of a credentials file, as `warlock-admin user add` writes it. Its CA or certificate
+   * turns TLS on, and changes of the file apply at once. Only in Node.
+   */
   credentials?: string | undefined;
-  /** The path of a PEM file with the certificate authorities to trust. Only in Node. */
+  /** The path of a PEM file with the authorities to trust. It turns TLS on. Only in Node. */
   ca?: string | undefined;
 }
 

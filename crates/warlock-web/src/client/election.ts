@@ -23,7 +23,10 @@ export class Election {
     readonly name: string,
   ) {}
 
-  /** Waits for the lock whose holder leads. Observers see `candidate`, such as an address. */
+  /**
+   * Waits for the lock whose holder leads. Observers see `candidate`, such as an address. It has 1
+   * to 200 printable ASCII characters, without spaces.
+   */
   async campaign(candidate: string, options: CampaignOptions = {}): Promise<Lock> {
     checkOptions('campaign', options, 'wait ttl maxHold signal');
     if (typeof candidate !== 'string' || !/^[!-~]{1,200}$/.test(candidate)) {
@@ -37,7 +40,7 @@ export class Election {
     return this.#ask();
   }
 
-  /** The present leader, and then each change. A very short term may be skipped. */
+  /** The present leader, and then each change. It polls every 250 ms, and may miss a short term. */
   async *observe(options: { signal?: AbortSignal } = {}): AsyncGenerator<Leader | null> {
     checkOptions('observe', options, 'signal');
     const ending = new AbortController();

@@ -1,4 +1,10 @@
-/** What became of a call that has failed. */
+/**
+ * What became of a call that has failed.
+ *
+ * - `not-executed`: nothing has changed.
+ * - `executed`: the command ran and returned an error. Other writes of the call stay.
+ * - `unknown`: no node could tell within `timeout`. The write takes effect once or not at all.
+ */
 export type Outcome = 'not-executed' | 'unknown' | 'executed';
 
 /** The members of an error in a response of the gateway. */
@@ -9,13 +15,27 @@ export interface Problem {
   final?: boolean;
 }
 
-/** A refusal by the cluster, or a failure to reach it. */
+/**
+ * A refusal by the cluster, or a failure to reach it. A wrong argument or an unknown option throws
+ * a `TypeError` or a `RangeError` instead.
+ */
 export class WarlockError extends Error {
   override readonly name = 'WarlockError';
 
   constructor(
-    /** A code of the manual's list of errors, or one of the package, such as `unreachable`. */
+    /**
+     * A code of the manual's list of errors, or one of the package:
+     *
+     * - `unreachable`: no node has answered within `timeout`. In a browser, a page that
+     *   `gateway.origins` lacks gets this too.
+     * - `lost`: a lock or session has ended, or may have.
+     * - `aborted`: the call's signal has aborted.
+     * - `closed`: the client or object is closed.
+     *
+     * `Unconfirmed`, `saved` of Yjs, `App` and `Room` describe their own codes.
+     */
     readonly code: string,
+    /** The message, without the code. */
     readonly detail: string,
     /** With `unknown`, the call may have taken effect or may still. */
     readonly outcome: Outcome = 'not-executed',

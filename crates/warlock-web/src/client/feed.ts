@@ -24,6 +24,7 @@ export interface Change {
   key: string | Uint8Array;
   /** The new value of a string, if the feed has `VALUES`. */
   value?: string | Uint8Array;
+  /** Pass it as the option `after` to resume behind this change. */
   position: string;
 }
 
@@ -90,6 +91,7 @@ export class Feed implements AsyncIterable<Change> {
     }
   }
 
+  /** Ends the iteration, and frees its connection. */
   close(): void {
     this.#ending.abort();
     this.#connection?.ending.abort();

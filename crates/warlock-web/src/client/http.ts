@@ -16,7 +16,9 @@ const BYTES_PER_MS = 100;
 const CLUSTER = 'Warlock-Cluster';
 
 export interface Login {
+  /** Without a login, the client acts as `default`. A login needs TLS, except over loopback. */
   user?: string | undefined;
+  /** Every visitor of a page can read a password that is in its source. */
   password?: string | undefined;
   /** A bearer token, in place of a password. It is valid only on the node that has issued it. */
   token?: string | undefined;

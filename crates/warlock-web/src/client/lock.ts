@@ -8,9 +8,12 @@ import { checkTime, type Session, type Sessions } from './session.js';
 import type { Reply, Word } from './words.js';
 
 export interface LockOptions {
-  /** Milliseconds to wait in the queue, after which the call fails with `lock-held`. */
+  /** Milliseconds in the queue before the call fails with `lock-held`. The default is no limit. */
   wait?: number;
-  /** Milliseconds after which the cluster frees the lock if this program is gone. */
+  /**
+   * Milliseconds after which the cluster frees the lock if this program is gone. The default is
+   * 30,000, and the minimum 1,000.
+   */
   ttl?: number;
   /** Take a read lock. */
   shared?: boolean;
@@ -18,7 +21,10 @@ export interface LockOptions {
   permits?: number;
   /** More names. All are granted together, under one token. */
   also?: readonly string[];
-  /** Milliseconds after the grant at which the lock counts as lost. It is then released. */
+  /**
+   * Milliseconds after the grant at which the lock counts as lost. It is released a tenth of `ttl`
+   * later, or expires if the event loop is blocked. The default is no limit.
+   */
   maxHold?: number;
   /** Gives up the wait. */
   signal?: AbortSignal;
@@ -33,6 +39,13 @@ export interface Locker {
   execute: Execute;
 }
 
+/**
+ * A lock that was granted. It is renewed in the background. If an operator forces it, the holder
+ * notices at the next renewal, after at most a third of `ttl`.
+ *
+ * Node renews on a worker thread while the event loop is blocked, and warns if a bundle lacks the
+ * files of that thread. A page that is blocked for too long loses its locks.
+ */
 export class Lock {
   private constructor(
     readonly name: string,
@@ -106,6 +119,7 @@ export class Lock {
     return this.session.verify();
   }
 
+  /** Releases all names of the lock. */
   release(): Promise<void> {
     return this.session.close();
   }

@@ -9,7 +9,10 @@ import { Standby } from './standby.js';
 const IDLE_MS = 2000;
 
 export interface SessionOptions {
-  /** Milliseconds after the last renewal at which the cluster ends it. The default is 30,000. */
+  /**
+   * Milliseconds after the last renewal at which the cluster ends it. The default is 30,000, and
+   * the minimum 1,000.
+   */
   ttl?: number;
   /** A label for operators. */
   name?: string;

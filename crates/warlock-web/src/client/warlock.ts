@@ -23,16 +23,19 @@ const OFFLINE_START_MS = 500;
 const CLOSE_MS = 1000;
 
 export interface Options extends Login, LoginFiles, ObjectsOptions {
-  /** Milliseconds for which a call is repeated before it fails. The default is 10,000. */
+  /** Milliseconds for which a call is repeated, or `Infinity`. The default is 10,000. */
   timeout?: number;
   /** Milliseconds without an answer after which another node is asked too. The default is 1,000. */
   hedge?: number;
-  /** Whether to learn the other gateways from the given ones. It is on if none is given. */
+  /**
+   * Whether to learn the other gateways from the given ones. It is on by default if none is given.
+   * Turn it off behind a proxy.
+   */
   discover?: boolean;
 }
 
 export interface SetOptions {
-  /** Milliseconds after which the key expires. */
+  /** Milliseconds after which the key expires. It excludes `session`. */
   ttl?: number;
   /** Delete the key when this session ends. */
   session?: Session;
@@ -47,6 +50,9 @@ export interface SetOptions {
  *
  * It fails if the login is refused or no node answers. A page that has connected before starts
  * without a node too, so that its shared objects work offline.
+ *
+ * A client keeps to the cluster that answered first. Nodes of another or a restored cluster refuse
+ * it with `other-cluster`. Without URLs, this begins with the first lock or session.
  */
 export function connect(
   urls?: string | readonly string[],
@@ -55,7 +61,13 @@ export function connect(
   return Warlock.connect(urls, options);
 }
 
-/** Every write is executed once, however often a failure makes the client repeat it. */
+/**
+ * Every write is executed once, however often a failure makes the client repeat it. Writes use
+ * sessions for that, so the user needs the session commands of `@lock`.
+ *
+ * Calls that are not awaited one after the other may be executed in any order. A call has at most 8
+ * MiB of JSON, in which bytes take a third more.
+ */
 export class Warlock {
   /** Shared sets and counters. */
   readonly objects: Objects;
@@ -116,6 +128,7 @@ export class Warlock {
     return value as string | null;
   }
 
+  /** The value of a key as bytes, or null. */
   async getBytes(key: string): Promise<Uint8Array | null> {
     const value = await this.read('GET', key);
     return typeof value === 'string' ? utf8(value) : (value as Uint8Array | null);
@@ -179,12 +192,18 @@ export class Warlock {
     return decode(result);
   }
 
+  /** Opens a session, which renews itself until it is closed or lost. */
   async session(options: SessionOptions = {}): Promise<Session> {
     checkOptions('session', options, 'ttl name');
     return this.#locker.sessions.open(options);
   }
 
-  /** Waits for a lock, without a limit unless the options have one. */
+  /**
+   * Waits for a lock, without a limit unless the options have one.
+   *
+   * A waiter keeps its queue position when its node fails. It learns of its grant over a WebSocket.
+   * Without one, or without the right to the channels `__session__:*`, it polls every 2 to 250 ms.
+   */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     checkOptions('lock', options, 'wait ttl shared permits also maxHold signal');
     return Lock.acquire(this.#locker, name, options);
@@ -214,7 +233,13 @@ export class Warlock {
     }
   }
 
-  /** Follows a feed that `FEED.CREATE` has made. */
+  /**
+   * Follows a feed that `FEED.CREATE` has made.
+   *
+   * Each feed takes one of the six HTTP connections that a browser opens to a gateway, for all its
+   * tabs together. With six feeds, other calls to that gateway fail as `unreachable`. Shared
+   * objects, Yjs and apps use WebSockets, which do not count.
+   */
   async follow(feed: string, options: FeedOptions = {}): Promise<Feed> {
     checkOptions('follow', options, 'after events signal');
     return Feed.open(this.http, feed, options);

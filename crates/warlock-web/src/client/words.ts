@@ -6,7 +6,10 @@ import { WarlockError, type Problem } from './error.js';
 /** A name or an argument of a command. */
 export type Word = string | number | bigint | Uint8Array;
 
-/** Bytes that are not UTF-8 are a `Uint8Array`, and an integer beyond 2^53 is a `bigint`. */
+/**
+ * Bytes that are not UTF-8 are a `Uint8Array`, and an integer beyond 2^53 is a `bigint`. A map is
+ * an object, or a `Map` if its keys are not all text. An infinite score is `'inf'` or `'-inf'`.
+ */
 export type Reply =
   | null
   | boolean

@@ -30,12 +30,15 @@ abstract class Handle {
     return this.hold.isSynced() && !this.error;
   }
 
-  /** The number of this tab's changes that are not saved yet. */
+  /** The number of this tab's unsaved changes. At 100,000, a further change throws. */
   get unsaved(): number {
     return this.hold.shared.unsaved;
   }
 
-  /** Why the object is not online though the cluster answers, such as a missing permission. */
+  /**
+   * Why the object is not online though the cluster answers, such as `NOPERM`. While it is a
+   * permanent refusal, a change throws it.
+   */
   get error(): WarlockError | undefined {
     return this.hold.shared.refusal ?? this.hold.mismatch();
   }
@@ -50,7 +53,11 @@ abstract class Handle {
     return this.#listen(this.hold.shared.changes.add(() => listener(this)));
   }
 
-  /** Calls `listener` with changes that were given up, also those from before this call. */
+  /**
+   * Calls `listener` with changes that were given up, also those from before this call. If the
+   * store refuses one change for good, all unsaved changes of this tab leave the value, and the
+   * next `saved()` fails. Returns a function that removes the listener.
+   */
   onUnconfirmed(listener: (loss: Unconfirmed) => void): () => void {
     queueMicrotask(() => this.hold.shared.repeatLosses());
     return this.#listen(this.hold.shared.losses.add(listener));
@@ -58,6 +65,7 @@ abstract class Handle {
 
   /**
    * Resolves when all changes made so far are on the disks of a majority. It waits while offline.
+   * If the login is refused it fails, but the changes are kept for the next login.
    */
   saved(): Promise<void> {
     const isStuck = this.hold.isClosed() && this.unsaved > 0;
@@ -84,7 +92,13 @@ abstract class Handle {
   }
 }
 
-/** A set of strings. If one tab adds a member while another removes it, the member stays. */
+/**
+ * A set of strings. If one tab adds a member while another removes it, the member stays.
+ *
+ * A member has at most 64 KiB of UTF-8, and a page does not see members that are not UTF-8. Once
+ * the members and their tags have 8 MiB, pages can only remove. `DUMP` and an export have the
+ * members without their tags.
+ */
 export class SharedSet extends Handle implements Iterable<string> {
   get size(): number {
     return this.hold.shared.view.size;
@@ -103,6 +117,7 @@ export class SharedSet extends Handle implements Iterable<string> {
     return this.values().values();
   }
 
+  /** Adds a member at once, and saves it in the background. */
   add(member: string): this {
     this.make({ add: checked(member), seen: this.#seen(member) });
     return this;
@@ -134,16 +149,19 @@ export class SharedCounter extends Handle {
     throw new RangeError(`${this.name} is too large for a number: use bigValue`);
   }
 
+  /** The exact value, also beyond 2^53. */
   get bigValue(): bigint {
     return this.hold.shared.view.counter ?? 0n;
   }
 
+  /** Adds a whole number at once, and saves it in the background. */
   increment(amount = 1): this {
     if (!Number.isSafeInteger(amount)) throw new TypeError('a counter counts in whole numbers');
     this.make({ increment: amount });
     return this;
   }
 
+  /** Subtracts a whole number. The counter can become negative. */
   decrement(amount = 1): this {
     return this.increment(typeof amount === 'number' ? -amount : amount);
   }

@@ -30,17 +30,36 @@ const PERIOD_MS = 7 * 86_400_000;
 
 export interface ObjectsOptions {
   /**
-   * Tabs with the same group exchange their changes directly, over WebRTC. It is a channel's name.
+   * Tabs with the same group exchange their changes directly, over WebRTC. It is the name of a
+   * pub/sub channel, whose users can see and forge the unsaved changes of the group.
+   *
+   * Tabs of one user also save each other's changes. On a page without HTTPS, other than
+   * `localhost`, tabs of a user with a password count as different users. Links stay up without the
+   * cluster, but a new tab needs a node to find the others.
    */
   group?: string;
-  /** STUN and TURN servers. Tabs on one network need none. */
+  /** STUN and TURN servers, as for `RTCPeerConnection`. Tabs on one network need none. */
   iceServers?: RTCIceServer[];
-  /** The name under which a browser keeps unsaved changes, or `false` to keep none. */
+  /**
+   * The name under which a browser keeps unsaved changes, or `false` to keep none. The default is
+   * made of the user and the addresses. With a `token` there is no default.
+   */
   storage?: string | false;
-  /** Milliseconds for which a change can still be saved, if that is to be less than a week. */
+  /**
+   * Milliseconds for which a change can still be saved. The default and maximum is 7 days.
+   *
+   * If the cluster's date jumps ahead by more than this and then back, a change that is sent again
+   * can count twice.
+   */
   period?: number;
 }
 
+/**
+ * Opens shared objects, which are keys of database 0. A client has up to 256 open, with names of up
+ * to 1,024 bytes. Opening a key of another type fails with `WRONGTYPE`.
+ *
+ * An object takes changes from about 130,000 tabs within 8 days.
+ */
 export class Objects {
   readonly #copies = new Map<string, Copy>();
   readonly #peers = new Set<Peer>();
@@ -56,7 +75,7 @@ export class Objects {
     private readonly options: ObjectsOptions,
   ) {}
 
-  /** The number of tabs to which this one has a direct link. */
+  /** The number of direct links to other tabs. Beyond 15, further tabs use the store alone. */
   get peers(): number {
     return [...this.#peers].filter((peer) => peer.status).length;
   }

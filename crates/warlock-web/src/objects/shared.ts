@@ -13,6 +13,14 @@ const VOIDED_MAX = 1000;
 export interface Unconfirmed {
   object: string;
   operations: ({ add: string } | { remove: string } | { increment: number })[];
+  /**
+   * The cause, by its code:
+   *
+   * - `EXPIRED`: the tab was away for longer than `period`, or the cluster was restored.
+   * - `NOPERM`: the user may not write the key.
+   * - `WRONGTYPE`: the key now holds another type.
+   * - `ERR`: the set is full, or the counter would overflow.
+   */
   error: WarlockError;
 }
 

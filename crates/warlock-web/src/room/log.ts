@@ -18,12 +18,13 @@ const NO_LISTENER = 'a room with snapshots needs a listener: call onEntry() firs
 
 /** Lets the room replace old entries with the state that they lead to. */
 export interface Snapshots {
-  /** The state after all entries so far. It is not `async`. */
+  /** The state after all entries so far, in at most 512 KiB. It is not `async`. */
   save(): Uint8Array | string;
-  /** Replaces the state. The next entry is the first one that it does not have. */
+  /** Replaces the state, at any time between two entries. It is not `async`. */
   load(state: Uint8Array): unknown;
 }
 
+/** Gets the bytes, the author and the index of an entry. With snapshots it must not be `async`. */
 export type EntryListener = (entry: Uint8Array, from: number, index: number) => unknown;
 
 export class Log {

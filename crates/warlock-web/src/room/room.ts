@@ -23,26 +23,58 @@ const REFUSALS = {
   'no-id-left': 'the room has had 65,535 members: create a new one',
 };
 
+/** The login is that at the gateway. It needs `+@pubsub +@connection` and the channels `room:*`. */
 export interface RoomOptions extends Login {
   /** Milliseconds after which `create` or `join` fails. The default is 10,000. */
   timeout?: number;
   /** STUN and TURN servers. Tabs on one network need none. */
   iceServers?: RTCIceServer[];
-  /** Without them, a room forgets its oldest entries. All tabs must have them, or none. */
+  /**
+   * Without them, a room forgets its oldest entries once it has 1 MiB, counting 60 further bytes
+   * for each. All tabs must have them, or none. Call `onEntry` before the first `append`.
+   */
   snapshots?: Snapshots;
 }
 
 export interface CreateOptions extends RoomOptions {
-  /** How many members vote, from 3 to 21. The default is 7. */
+  /** How many members vote, from 3 to 21. The default is 7. Up to 16 further members observe. */
   voters?: number;
-  /** Whether the node of the first gateway is a voter. */
+  /**
+   * Whether the node of the first gateway votes too, which must not be a load balancer. Two tabs
+   * then survive the crash of one, and the room outlasts its last tab by 10 minutes. The node sees
+   * the sizes and authors of entries, but cannot decrypt them.
+   *
+   * `create` fails with `not-found` unless the node has `gateway.rooms_max`, and with
+   * `gateway-busy` if it votes in that many rooms with tabs.
+   */
   server?: boolean;
 }
 
 const OPTIONS = 'user password token timeout iceServers snapshots';
 
+/**
+ * A log that browser tabs replicate in memory. It ends when its last member leaves or half of its
+ * voters crash at once. It can also end if half of them close at the same moment while several
+ * others stay, or if one of two closes just as a third gets or loses its vote. A tab that was
+ * removed joins again by itself, with its `id` and its waiting entries.
+ *
+ * The bundler must follow `new URL(..., import.meta.url)` to the worker and to `room.wasm`. Vite 6
+ * needs `optimizeDeps: { exclude: ['warlock-web'] }`, and `build: { target: 'es2022' }` for an
+ * `await` at the top level. A content security policy must allow `'wasm-unsafe-eval'`.
+ *
+ * Errors have these codes, besides those of a refused login:
+ *
+ * - `room-empty`: no tab has answered. The room has ended, or the link is wrong.
+ * - `unreachable`: the gateway does not answer or does not allow the page's origin, the room has no
+ *   majority, or WebRTC finds no route.
+ * - `room-full`: the room has all its voters and 16 observers.
+ * - `no-id-left`: the room has had 65,535 members. Create a new one.
+ * - `snapshot`: `save` or `load` has thrown or is `async`, or the state is too large.
+ * - `internal`: the worker cannot be loaded, or has failed.
+ * - `closed`: the tab has left the room.
+ */
 export class Room {
-  /** Whoever has it can join, read and append. */
+  /** The page's address, with the secret in its fragment. Whoever has it can read and append. */
   readonly link: string;
   readonly #own = randomId();
   readonly #worker = new Worker(new URL('./worker.js', import.meta.url), { type: 'module' });
@@ -110,7 +142,12 @@ export class Room {
     return Room.#enter(invitation, voters, options);
   }
 
-  /** Joins the room of a link. It resolves when this tab has the room's history. */
+  /**
+   * Joins the room of a link. It resolves when this tab is a member and has the history.
+   *
+   * The option `urls` replaces the gateways of the link. A login is sent only to those, or to the
+   * page's own origin.
+   */
   static async join(
     link: string,
     options: RoomOptions & { urls?: string | readonly string[] } = {},
@@ -190,6 +227,7 @@ export class Room {
     return this.#log.length;
   }
 
+  /** The members, and whether this tab can append. It does not show a gateway that is down. */
   get status(): Status {
     return this.#status;
   }
@@ -210,7 +248,11 @@ export class Room {
   }
 
   /**
-   * Resolves when the entry is decided, and this tab has it. It is applied once, whatever fails.
+   * Resolves when the entry is decided, and this tab has it. It waits while there is no master.
+   * Each entry is applied once, and those of one tab keep their order. If the tab leaves first, the
+   * entry is applied once or not at all.
+   *
+   * An entry has at most 64 KiB, and 16 MiB of them may wait.
    */
   async append(entry: Uint8Array | string): Promise<void> {
     return this.#log.append(entry);

@@ -13,12 +13,15 @@ export interface Member {
 }
 
 export interface Status {
-  /** Entries are decided only while it is `ready`. In the others but `closed`, they wait. */
+  /**
+   * Entries are decided only while it is `ready`. In the others but `closed`, they wait. Each
+   * change of the members passes through `electing` for a moment.
+   */
   phase: 'joining' | 'ready' | 'electing' | 'no-majority' | 'closed';
   members: Member[];
   /** That of the master, or null without one. */
   ballot: string | null;
-  /** How many voters may crash at the same time. */
+  /** How many voters may crash at once. One that has just crashed counts until it is removed. */
   survives: number;
   /** Why this tab cannot append now, as a sentence. */
   reason: string | null;
