@@ -23,9 +23,11 @@ const write = (name, text) => writeFileSync(join(project, name), text);
 
 let cluster;
 
-/** The blocks of JavaScript on a page of the manual, for this cluster. */
-function examples(page) {
-  const text = readFileSync(join(PACKAGE, '../../docs/using', page), 'utf8');
+/** The blocks of JavaScript in a section of the manual's page, for this cluster. */
+function examples(heading) {
+  const page = readFileSync(join(PACKAGE, '../../docs/using/web.md'), 'utf8');
+  const text = page.split(/^## /m).find((it) => it.startsWith(`${heading}\n`));
+  assert.ok(text, `the page has no section ${heading}`);
   const port = (_, node) => `${cluster.base + 299 + Number(node)}`;
   return [...text.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, it]) =>
     it.replace(/730(\d)/g, port),
@@ -44,13 +46,13 @@ before(async () => {
 after(() => cluster.stop().then(() => rmSync(project, { recursive: true })));
 
 test('the examples of the manual run in Node', async () => {
-  const [first, ...rest] = examples('web.md');
+  const [first, ...rest] = examples('The client');
   const all = first.replace('await warlock.close();', (close) => [...rest, close].join('\n'));
   const lines = ['hello', '2', 'the session has ended', 'set config:mode fast'];
   assert.deepEqual(await printed(all), lines);
-  const objects = await printed(`${examples('shared-objects.md')[0]} await warlock.close();`);
+  const objects = await printed(`${examples('Shared objects')[0]} await warlock.close();`);
   assert.equal(objects.at(-1), "[ 'ana' ]");
-  await printed(examples('yjs.md')[1]);
+  await printed(examples('Yjs documents')[0]);
   const keys = [
     ['GET', 'report:state'],
     ['GET', 'party:cakes'],
@@ -60,7 +62,7 @@ test('the examples of the manual run in Node', async () => {
 });
 
 test('the whiteboard of the manual works under the development server of Vite', async (t) => {
-  write('main.ts', examples('rooms.md')[0]);
+  write('main.ts', examples('Rooms')[0]);
   write('index.html', '<body><script type="module" src="main.ts"></script>');
   await tool('tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
   const { createServer } = await import(join(project, 'node_modules/vite/dist/node/index.js'));
@@ -102,7 +104,7 @@ test('the types check a program', async () => {
 });
 
 test('the app of the manual is built by Vite, and works in a browser', async (t) => {
-  write('main.ts', examples('local-apps.md')[0]);
+  write('main.ts', examples('Apps')[0]);
   write('index.html', '<body><script type="module" src="main.ts"></script>');
   await tool('tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
   assert.equal((await tool('vite', 'build')).stderr, '');
