@@ -6,6 +6,7 @@
 
 mod crates;
 mod documents;
+mod limits;
 mod links;
 mod mutants;
 mod structure;

@@ -11,9 +11,10 @@ pub const UNCOUNTED_BYTES: usize = 16 * KIB;
 /// Bytes of the reply to a read beyond which it may not use the last quarter of that budget.
 pub(crate) const LARGE_READ_BYTES: usize = MIB;
 
-/// Connections to the node. Each takes two open files, so the node may allow fewer. Three quarters
-/// may serve a wait, seven eighths one request or one feed, and the rest is for short requests.
-/// The headroom of the first two comes out of that rest.
+/// Limit (HTTP): Connections from the gateway to its node; fewer if open files are short. Requests
+/// that wait for a lock or an element may take three quarters, and further ones get 503. Each takes
+/// two open files. Seven eighths may serve one request or one feed, and the rest is for short
+/// requests. The headroom of the first two comes out of that rest.
 pub const LINKS_MAX: usize = 2048;
 
 /// Shared connections of one caller and thread, for reads and again for writes.
@@ -45,7 +46,8 @@ pub(crate) const QUEUED_BYTES_MAX: usize = 128 * MIB;
 /// How often a request is sent, if the node closes connections without executing it.
 pub(crate) const ATTEMPTS_MAX: usize = 3;
 
-/// Memory for the replies to one request, in bytes: twice the longest value by default.
+/// Limit (HTTP): Bytes of the replies to one request. A read gets 422. This is twice the longest
+/// value by default.
 pub const REPLY_BYTES_MAX: usize = 64 * MIB;
 
 /// Aggregates inside each other in a reply. Code that walks a reply may therefore recurse.
@@ -76,10 +78,10 @@ pub(crate) const EXTENSION_INTERVAL: Duration = Duration::from_secs(300);
 /// The same after an extension has failed.
 pub(crate) const EXTENSION_RETRY: Duration = Duration::from_secs(10);
 
-/// The longest life of a bearer token.
+/// Limit (users): Lifetime of an HTTP token. A login with a longer `ttl` gets 400.
 pub const TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The life of a ticket.
+/// Limit (users): Lifetime of a ticket. A later request gets 401.
 pub const TICKET_TTL: Duration = Duration::from_secs(30);
 
 /// Tokens of one user, and again tickets. One more ends the oldest.
@@ -88,10 +90,11 @@ pub const TOKENS_PER_USER_MAX: usize = 1024;
 /// Tokens of all users, and again tickets. More are refused.
 pub const TOKENS_MAX: usize = 65_536;
 
-/// Event streams and WebSockets. The rest of the HTTP connections is left for other requests.
+/// Limit (HTTP): Event streams and WebSockets of a node. A further one gets 503. The rest of the
+/// HTTP connections is left for other requests.
 pub const STREAMS_MAX: usize = 8192;
 
-/// Readers of feeds: one for each feed and login that has followers.
+/// Limit (HTTP): Pairs of a feed and a login that have streams on a node. A further one gets 503.
 pub const FEED_READERS_MAX: usize = 512;
 
 /// The users whose refusals one table counts.

@@ -43,10 +43,12 @@ pub(crate) const CONNECTIONS_SPARE: usize = 16;
 /// Streams of one connection.
 pub const STREAMS_MAX: u32 = 4096;
 
-/// Running requests and open streams of a node.
+/// Limit (etcd): Running requests and open streams of a node. The node closes a connection that has
+/// far more than the caller's, or else answers `too many requests`.
 pub const CALLS_MAX: usize = 131_072;
 
-/// Watches of a node. One with long keys counts once more for each KiB of them.
+/// Limit (etcd): Watches of a node; one counts once more for each KiB of its keys. A further one is
+/// refused.
 pub const WATCHES_MAX: usize = 100_000;
 
 /// For the first byte of a connection and its TLS handshake.
@@ -55,7 +57,7 @@ pub const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 /// For the rest of a request that has begun.
 pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// For the next request on a connection of HTTP/1.
+/// Limit (etcd): Time between two requests over HTTP/1. The connection is closed.
 pub const IDLE_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// A silent client is probed at this interval.

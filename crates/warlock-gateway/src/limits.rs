@@ -8,7 +8,7 @@ use warlock_bridge::limits::SIGNAL_BYTES_MAX;
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
-/// Arrays and objects inside each other in a JSON body.
+/// Limit (HTTP): Levels of nesting in a JSON body. The request gets 400.
 pub const JSON_DEPTH_MAX: usize = 64;
 
 /// Names in the filter of an event stream.
@@ -33,7 +33,7 @@ pub(crate) const FEED_BLOCK: Duration = Duration::from_secs(1);
 /// The time between two attempts to read a feed.
 pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(50);
 
-/// A stream ends if its feed cannot be read for so long, so that its client tries another node.
+/// Limit (HTTP): Time in which a node cannot read a feed. The stream ends; use another node.
 pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// The time between two signs of life in an event stream.
@@ -42,13 +42,14 @@ pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
 /// The time to live of a lock or a session, unless the request names one, in milliseconds.
 pub const LEASE_TTL_MS: u64 = 30_000;
 
-/// The longest time to live of a key, a lock or a session. The node allows a lock no more.
+/// Limit (HTTP): `ttl` of a key, a lock or a session. The request gets 400. The node allows no
+/// more.
 pub const TTL_MAX: Duration = Duration::from_secs(3650 * 24 * 3600);
 
-/// The longest wait for a lock.
+/// Limit (HTTP): `wait` for a lock. The request gets 400.
 pub const LOCK_WAIT_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Bytes of a body with the parameters of a lock, a session or a listing.
+/// Limit (HTTP): Bytes of a body with parameters, as for a lock. The request gets 400.
 pub const PARAMETERS_BYTES_MAX: usize = 16 * KIB;
 
 /// How often a write whose conditions the gateway judges is tried, if the key keeps changing.
@@ -57,7 +58,7 @@ pub(crate) const CONDITIONAL_ATTEMPTS_MAX: usize = 16;
 /// Keys of a page, unless the request names a limit.
 pub const PAGE_KEYS: usize = 1000;
 
-/// The greatest such limit.
+/// Limit (HTTP): `limit` of a page of keys. The request gets 400.
 pub const PAGE_KEYS_MAX: usize = 10_000;
 
 /// Bytes of keys at which a page takes no further step.
@@ -69,7 +70,7 @@ pub(crate) const SCAN_COUNT_MAX: usize = 4096;
 /// Steps of a page.
 pub(crate) const SCAN_STEPS_MAX: usize = 256;
 
-/// Names and arguments of all commands in one request.
+/// Limit (HTTP): Names and arguments of all commands in one request. The request gets 400.
 pub const COMMAND_WORDS_MAX: usize = 100_000;
 
 /// The longest body of a command that is parsed before the login, to see whether it renews a lease.
@@ -85,10 +86,10 @@ pub(crate) const SOCKET_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Bytes of a frame that the gateway sends on a WebSocket.
 pub(crate) const FRAME_BYTES_MAX: usize = 32 * KIB;
 
-/// Bytes of the name of an object, a document, a stream or a topic.
+/// Limit (web): Bytes of the name of an object, a document, a stream or a topic. It is refused.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
 
-/// Objects or topics of one WebSocket.
+/// Limit (web): Objects or topics of one WebSocket. A further one is refused.
 pub(crate) const NAMES_MAX: usize = 256;
 
 /// Bytes of a message to `/v1/objects`.
@@ -105,7 +106,8 @@ pub(crate) const OBJECT_PERIOD: Duration = Duration::from_secs(7 * 24 * 3600);
 pub(crate) const STREAM_PAGE_BYTES: usize = MIB;
 pub(crate) const STREAM_PAGE_ENTRIES: usize = 1024;
 
-/// Bytes of a Yjs document, and of an update. It must fit into one command.
+/// Limit (web): Bytes of a Yjs document. An update that exceeds it is refused. It must fit one
+/// command.
 pub(crate) const DOCUMENT_BYTES_MAX: usize = 24 * MIB;
 
 /// Bytes of the stored updates of a document that are not merged yet, deleted content included.

@@ -29,7 +29,8 @@ pub use library::{Arguments, DEPTH_MAX, Export, HostLibrary};
 pub use value::{Bytes, Id, Value};
 pub use vm::{Fault, Interpreter, Vm};
 
-/// Bytes of the longest source that `load` and `loadstring` accept.
+/// Limit (transactions): Bytes of a script or a function library. It gets `-ERR`. The same holds
+/// for the source that `load` and `loadstring` accept.
 pub const SOURCE_LENGTH_MAX: usize = 1024 * 1024;
 
 /// The fuel that it costs to compile one byte.

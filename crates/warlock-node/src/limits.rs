@@ -18,7 +18,7 @@ pub(crate) const NEIGHBOUR_KEPT: Span = Span::from_millis(60_000);
 /// The users that metrics and the reports of peers name.
 pub const BUSIEST_USERS_MAX: usize = 32;
 
-/// Bytes of a command that `MONITOR` shows.
+/// Limit (commands): Bytes of a command that `MONITOR` shows. The rest is cut off.
 pub const MONITORED_LENGTH_MAX: usize = 16 * 1024;
 
 /// Bytes of the lines for monitors that one batch may cause. Beyond that, they are dismissed.
@@ -42,16 +42,18 @@ pub const ERROR_NAMES_MAX: usize = 128;
 /// Bytes of an error reply within which its name must end, as in Redis.
 pub const ERROR_NAME_LENGTH: usize = 32;
 
-/// Failed logins of one address with one name after which it has to wait for verdicts (A8).
+/// Limit (users): Failed logins of one address with one name. Each node then throttles the attempts
+/// of that address with that name. See A8.
 pub const FAILED_LOGINS_FREE: u32 = 10;
 
-/// The time from each further failure to the next verdict.
+/// Limit (users): Time between two throttled attempts. An earlier attempt waits.
 pub const VERDICT_PAUSE: Span = Span::from_millis(1000);
 
 /// How far ahead attempts to log in get their turns. Further ones wait without a place.
 pub const TURNS_AHEAD_MAX: Span = Span::from_millis(30_000);
 
-/// Failed logins are forgotten when there was none for so long.
+/// Limit (users): Time for which a node remembers the failed logins of an address. Without a new
+/// failure, the throttling then ends.
 pub const FAILED_LOGINS_KEPT: Span = Span::from_millis(60_000);
 
 /// For so long after the loss of its master a node still has logins confirmed. A node that resumes
@@ -115,13 +117,14 @@ pub const SNAPSHOT_STREAM_IDLE: Span = Span::from_millis(10_000);
 /// A peer that requests no chunk for this long is gone or done, and frees its place for another.
 pub const SNAPSHOT_STREAM_PAUSE: Span = Span::from_millis(1_000);
 
-/// Clients that copy a backup at a time. Each pins the file of a snapshot that may be obsolete.
+/// Limit (backups): Backups that a node serves at a time. A further one gets `-TRYAGAIN`. Each pins
+/// the file of a snapshot that may be obsolete.
 pub const BACKUPS_MAX: usize = 2;
 
 /// How long a backup of a backing Redis waits for the digests of the peers. They come every second.
 pub const BACKUP_HELD_MAX: Span = Span::from_millis(5_000);
 
-/// How long a client may take for a backup: after that its file is closed, however busy it is.
+/// Limit (backups): Time for copying a backup or an RDB file. The node ends the transfer.
 pub const BACKUP_TIME_MAX: Span = Span::from_millis(3_600_000);
 
 /// A partly received snapshot is discarded after this long idle: another peer filled the gap.
@@ -143,10 +146,10 @@ pub const TOKEN_FILE_BYTES_MAX: usize = 4096;
 /// Seconds for which a join token is valid, unless its creator says otherwise.
 pub const TOKEN_TTL_DEFAULT_S: u64 = 3600;
 
-/// Most seconds for which a join token is valid: 30 days.
+/// Limit (cluster): Lifetime of a join token. A longer one is refused.
 pub const TOKEN_TTL_MAX_S: u64 = 365 * 86_400;
 
-/// Nodes that one join token admits.
+/// Limit (cluster): Nodes that one join token admits. A higher number is refused.
 pub const TOKEN_USES_MAX: u16 = 32;
 
 /// Bits of a proposal's sequence number that count within one boot: far more than a process uses.
@@ -156,7 +159,8 @@ pub(crate) const SEQUENCE_BITS: u32 = 40;
 /// Four round trips are added.
 pub const QUERY_PATIENCE: Span = Span::from_millis(3_000);
 
-/// Bytes of its filters, which must fit into a note: some 2,000 client ids.
+/// Limit (connections): Bytes of the filters of a `CLIENT` command that covers the cluster. The
+/// command gets `-ERR`. They must fit into a note.
 pub const QUERY_LENGTH_MAX: usize = 32 * 1024;
 
 /// A member carries it out only if the sender has confirmed it within so long. One that resumes

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+/// Limit (web): Files of an app. The deployment is refused.
 const FILES_MAX: usize = 10_000;
+/// Limit (web): Bytes of one file of an app. The deployment is refused.
 const FILE_BYTES_MAX: u64 = 8 * 1024 * 1024;
+/// Limit (web): Bytes of all files of an app. The deployment is refused.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Folders inside each other. A link to a folder above it would never end.

@@ -1,6 +1,6 @@
 //! Every limit of the store in one place. Each is the largest value that is still accepted.
 
-/// Databases, numbered from 0, as `SELECT` counts them.
+/// Limit (commands): Databases, numbered from 0. `SELECT` of another number gets `-ERR`.
 pub const DATABASES: usize = 16;
 
 /// The database in which parts of long commands wait; no client can select it.
@@ -19,16 +19,17 @@ pub const TABLES: usize = DATABASES + 3;
 /// record.
 pub const TOUCHED_GROUPS: usize = 8192;
 
-/// How long the record of a watched key is kept. Its client may be gone.
+/// Limit (transactions): Time for which a `WATCH` is exact while many keys are watched. A write to
+/// another key can abort the transaction, but no change is missed.
 pub const WATCH_KEPT_MS: u64 = 2 * 60 * 1000;
 
-/// The same while there are at most [`WATCHES_FEW`] records.
+/// Limit (transactions): Time for which it is exact while few are watched. The effect is the same.
 pub const WATCH_KEPT_LONG_MS: u64 = 60 * 60 * 1000;
 
-/// Records of watched keys whose memory does not matter.
+/// Limit (transactions): Watched keys that count as few. With more, the shorter time applies.
 pub const WATCHES_FEW: usize = 10_000;
 
-/// Records of watched keys in a cluster. A further one replaces the oldest.
+/// Limit (transactions): Keys whose `WATCH` is exact. A new one replaces the oldest.
 pub const WATCHES_MAX: usize = 1_000_000;
 
 /// Bytes of a `WATCH` that does not take long.
@@ -47,8 +48,8 @@ pub const SHARDS: usize = 1024;
 /// few enough to stay in the L1 cache.
 pub const LOOKED_AHEAD: usize = 16;
 
-/// Bytes of the longest string value. Redis allows 512 MiB, which no client gets there in one
-/// request; with the longest key it has to fit into a chunk of a snapshot.
+/// Limit (commands): Bytes of a string value. A command that would exceed it gets `-ERR`. With the
+/// longest key, a value has to fit into a chunk of a snapshot, so Redis' 512 MiB are too many.
 pub const STRING_LENGTH_MAX: usize = 128 * 1024 * 1024;
 
 /// The highest bit offset, as in Redis. Bits after the end of a string are zero.
@@ -57,12 +58,13 @@ pub const BIT_OFFSET_MAX: usize = u32::MAX as usize;
 /// Bytes of the longest reply to a read, unless `Reader::limit_replies` says less.
 pub const REPLY_LENGTH_MAX: usize = 256 * 1024 * 1024;
 
-/// Elements that one step may visit: a few seconds, during which the log waits. Without a limit, a
-/// short command could take hours, or all memory.
+/// Limit (commands): Elements that one command may visit; fewer under a low memory limit. The
+/// command gets `-ERR`. This is a few seconds, during which the log waits. Without a limit, a short
+/// command could take hours, or all memory.
 pub const STEP_WORK_MAX: u64 = 8 * 1024 * 1024;
 
-/// The same for a transaction, which need not be one: a second of work, even for one that is
-/// refused in the end and sent again and again.
+/// Limit (transactions): Elements that a transaction may visit. It is undone and gets `-ERR`. This
+/// is a second of work, even for one that is refused in the end and sent again and again.
 pub const TRANSACTION_WORK_MAX: u64 = STEP_WORK_MAX / 4;
 
 /// A step may visit one element for this many bytes of the memory limit, and then holds about a
@@ -75,7 +77,8 @@ pub const ELEMENT_BYTES: u64 = 32;
 /// Bytes by which values grow or shrink in the time that it takes to look at an element.
 pub const MOVED_BYTES: u64 = 512;
 
-/// Bytes of the name of a consumer group or a consumer. Each pending entry stores both.
+/// Limit (messaging): Bytes of the name of a consumer group or a consumer. The command gets `-ERR`.
+/// Each pending entry stores both.
 pub const CONSUMER_NAME_MAX: usize = 1024;
 
 /// The work of a read that is not long: about a millisecond.
@@ -172,31 +175,35 @@ pub const LOCK_ELEMENTS: u64 = 16;
 /// A lock with a shorter TTL has a share of the reserve that entries of a cache cannot take.
 pub const SHORT_LOCK_MS: i64 = 5 * 60 * 1000;
 
-/// The reserve for locks in a full node is one part in so many of the limit, or so many bytes.
+/// Limit (memory): Reserve for locks, as a part of the memory limit. When it is used up, new locks
+/// and sessions get `-OOM` too. It has at least [`RESERVE_BYTES_LEAST`].
 pub const RESERVE_SHARE: u64 = 16;
 pub const RESERVE_BYTES_LEAST: u64 = 1024 * 1024;
 
 /// Bytes of the largest etcd put, script or subscription that may use the reserve.
 pub const RESERVE_REQUEST_BYTES: u64 = 16 * 1024;
 
-/// A shared table has one part in so many beyond its limit, for users who hold little of it (T4).
+/// Limit (memory): Headroom beyond a limit that users share, such as that of feeds. Users who hold
+/// at most half of the limit can still add this much. See T4.
 pub const HEADROOM_SHARE: u64 = 8;
 
-/// Quotas of a cluster, and bytes of the prefix of one.
+/// Limit (memory): Quotas of a cluster. A further one is refused.
 pub const QUOTAS_MAX: usize = 256;
+/// Limit (memory): Bytes of the prefix of a quota. A longer one is refused.
 pub const QUOTA_PREFIX_MAX: usize = 1024;
 
 /// Scripts that have begun to write may exceed a quota by one part in so many, or by so many bytes.
 pub const QUOTA_EXCESS_SHARE: u64 = 8;
 pub const QUOTA_EXCESS_BYTES_LEAST: u64 = 1024 * 1024;
 
-/// Bytes of a command that may wait: it is part of the state meanwhile.
+/// Limit (messaging): Bytes of a blocking command. A longer one gets `-ERR` instead of waiting. It
+/// is part of the state meanwhile.
 pub const BLOCKED_LENGTH_MAX: usize = 1024 * 1024;
 
 /// The same while the data takes far more memory than it may: to empty queues must go on.
 pub const BLOCKED_LENGTH_OVERFULL: usize = 1024;
 
-/// Keys that one command may wait for.
+/// Limit (messaging): Keys of a blocking command. With more, it gets `-ERR` instead of waiting.
 pub const BLOCKED_KEYS_MAX: usize = 1000;
 
 /// Bytes that the reply to a blocked client may have however little room there is.
@@ -245,14 +252,14 @@ pub const FUEL_PER_BUDGET: u64 = 10;
 /// A reply that replicas cannot measure alike takes one part in so many of that budget.
 pub const UNMEASURED_PER_BUDGET: u64 = 32;
 
-/// Bytes of the name of a channel, or of a pattern, that a client may subscribe to.
+/// Limit (messaging): Bytes of a channel name or a pattern. The subscription gets `-ERR`.
 pub const CHANNEL_LENGTH_MAX: usize = 16 * 1024;
 
-/// Subscriptions of all clients of a cluster.
+/// Limit (messaging): Subscriptions of a cluster. A further one gets `-ERR`.
 pub const SUBSCRIPTIONS_MAX: u64 = 1_000_000;
 
-/// Bytes of all different patterns that clients subscribe to: each may take a hundred times its
-/// length in memory.
+/// Limit (messaging): Bytes of all different patterns of a cluster. `PSUBSCRIBE` gets `-ERR`. Each
+/// may take a hundred times its length in memory.
 pub const PATTERNS_LENGTH_MAX: u64 = 1024 * 1024;
 
 /// With more patterns or blocked keys than this to check for a change, no step counts as short.
@@ -264,10 +271,11 @@ pub const SEATS_PER_TRY: u64 = 8;
 /// Bytes of the source of a script, or of a library of functions.
 pub const SCRIPT_LENGTH_MAX: usize = warlock_lua::SOURCE_LENGTH_MAX;
 
-/// Scripts that stay known though only `EVAL` has brought them; the oldest is forgotten first.
+/// Limit (transactions): Cached scripts that only `EVAL` has loaded. The oldest is forgotten.
 pub const EVALUATED_KEPT: u64 = 1000;
 
-/// What one script may cost, in the simplest instructions of Lua: about a second.
+/// Limit (transactions): Work of a script, in the simplest Lua instructions (about a second). The
+/// script is stopped and rolled back.
 pub const SCRIPT_FUEL: u64 = 200_000_000;
 
 /// What all scripts of a transaction may cost, and before feature version 4 those of a batch. Later
@@ -297,37 +305,40 @@ pub const DENIALS_PER_ENTRY: usize = 16;
 /// Bytes of a line of a script, of the name in a denial, and of the reason for forcing a lock.
 pub const LOGGED_LENGTH: usize = 1024;
 
-/// Bytes of the name of a lock, and of the channel of its owner.
+/// Limit (locks): Bytes of a lock name, and of a `NOTIFY` channel. The request gets `-ERR`.
 pub const LOCK_NAME_MAX: usize = 1024;
 
-/// Bytes of the owner of a lock, and of the name of a session.
+/// Limit (locks): Bytes of an owner, and of a session name. The request gets `-ERR`.
 pub const OWNER_MAX: usize = 256;
 
-/// Locks that can be taken at once.
+/// Limit (locks): Locks that one request takes. The request gets `-ERR`.
 pub const NAMES_PER_CLAIM: usize = 32;
 
-/// Holders and waiters of one lock.
+/// Limit (locks): Holders and waiters of one lock. A further request gets `-ERR`.
 pub const CLAIMS_PER_NAME: u64 = 10_000;
 
-/// Milliseconds that a lock or a session may be given to live: ten years.
+/// Limit (locks): TTL of a lock or a session. The request gets `-ERR`.
 pub const LOCK_TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
-/// Bytes, in RESP3, of the longest reply that `SESSION.ONCE` keeps.
+/// Limit (once): Bytes of a reply that `SESSION.ONCE` keeps, in RESP3. Only the first attempt gets
+/// a longer one, and a repeat gets `-UNKNOWN`.
 pub const KEPT_REPLY_LENGTH: usize = 256 * 1024;
 
 /// Bytes that a kept reply counts as beside its own. This also bounds the number of all of them.
 pub const KEPT_OVERHEAD: u64 = 64;
 
-/// Replies that one session keeps: those of a long pipeline.
+/// Limit (once): Replies that one session keeps. The oldest is dropped, and its repeat gets
+/// `-UNKNOWN`.
 pub const KEPT_PER_SESSION: u64 = 4096;
 
-/// Bytes of the replies that one session keeps.
+/// Limit (once): Bytes of the replies that one session keeps. The oldest are dropped.
 pub const KEPT_BYTES_PER_SESSION: u64 = 4 * 1024 * 1024;
 
-/// Bytes of the replies that all sessions keep.
+/// Limit (once): Bytes of the replies that all sessions keep. The oldest are dropped.
 pub const KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Under a memory limit they take at most one part in so many of it, or so many bytes.
+/// Limit (once): Those replies as a part of the memory limit. The oldest are dropped. They may
+/// always take [`KEPT_BYTES_LEAST`].
 pub const KEPT_MEMORY_SHARE: u64 = 16;
 pub const KEPT_BYTES_LEAST: u64 = 1024 * 1024;
 
@@ -350,7 +361,8 @@ pub const LOCK_WORK_UNBLOCKED: u64 = 5 * LOCK_WORK_PER_BATCH;
 /// Records of locks and sessions that one read lists. Beyond that, a listing takes several steps.
 pub const LOCK_RECORDS_AT_ONCE: usize = 5000;
 
-/// Locks, sessions or requests in one page of `LOCK.SCAN`, `SESSION.SCAN` or `LOCK.QUEUE`.
+/// Limit (locks): Rows in a page of `LOCK.SCAN` or `SESSION.SCAN`. A higher `COUNT` is lowered.
+/// `LOCK.QUEUE` lists half as many holders, and as many waiters.
 pub const LOCK_PAGE_ROWS: usize = 200;
 
 /// Records that one such page looks at.
@@ -374,7 +386,8 @@ pub const OVERDUE_MS_MIN: u64 = 150;
 /// Milliseconds for which one batch may put off the end of locks and sessions.
 pub const REPRIEVE_MS_MAX: u64 = 250;
 
-/// Milliseconds by which a series of batches may put it off.
+/// Limit (locks): Time by which an overloaded cluster delays the expiry of locks and sessions. They
+/// then expire even if a renewal is still waiting.
 pub const REPRIEVED_MS_MAX: u64 = 30_000;
 
 /// Feature version 1: the work on locks after which a step takes no more of a session apart.
@@ -383,25 +396,25 @@ pub const DISSOLVING_WORK_MAX: u64 = STEP_WORK_MAX / 2;
 /// The same for letting waiters in.
 pub const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 
-/// Feeds of a cluster.
+/// Limit (feeds): Feeds of a cluster. `FEED.CREATE` gets `-ERR`.
 pub const FEEDS_MAX: usize = 256;
 
-/// Feeds that the visitors of one app can create.
+/// Limit (web): Feeds that the visitors of one app create. `FEED.CREATE` gets `-ERR`.
 pub const FEEDS_PER_APP: usize = 8;
 
-/// Feeds that one key is under. A change appends an entry to each.
+/// Limit (feeds): Feeds that cover one key. `FEED.CREATE` gets `-ERR`. A change appends to each.
 pub const FEEDS_PER_KEY: usize = 16;
 
-/// Bytes of the name of a feed, and of its prefix.
+/// Limit (feeds): Bytes of the name of a feed, and of its prefix. `FEED.CREATE` gets `-ERR`.
 pub const FEED_NAME_MAX: usize = 1024;
 
-/// Entries that a feed keeps without `MAXLEN`.
+/// Limit (feeds): Entries of a feed without `MAXLEN`. The oldest are trimmed.
 pub const FEED_ENTRIES: u64 = 100_000;
 
-/// The memory of the entries of one feed, in bytes.
+/// Limit (feeds): Bytes of the entries of one feed. The oldest are trimmed.
 pub const FEED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The entries of all feeds take at most one part in so many of the memory limit.
+/// Limit (feeds): Entries of all feeds, as a part of the memory limit. The oldest are trimmed.
 pub const FEEDS_SHARE: u64 = 4;
 
 /// History leaves one part in so many of the memory that the data does not need.
@@ -413,7 +426,7 @@ pub const CACHE_HISTORY_SHARE: u64 = 64;
 /// Bytes of entries that a feed keeps however full the memory is.
 pub const FEED_BYTES_LEAST: u64 = 512;
 
-/// Bytes of the longest string that an entry of a feed holds.
+/// Limit (feeds): Bytes of a value in an entry. The entry omits a longer value.
 pub const FEED_VALUE_MAX: usize = 64 * 1024;
 
 /// Milliseconds of `MAXAGE`: ten years.
@@ -422,7 +435,8 @@ pub const FEED_AGE_MS_MAX: u64 = LOCK_TTL_MS_MAX;
 /// Milliseconds for which an idle cluster may keep an entry that is too old.
 pub const FEED_TRIM_MS: u64 = 100;
 
-/// The keys of one command, each counted once for every feed that it is under.
+/// Limit (feeds): Keys of one command, counted once for each of their feeds. The command gets
+/// `-ERR`.
 pub const FEED_ENTRIES_PER_COMMAND: usize = 1024 * 1024;
 
 /// What it costs to append a short entry to a feed, as work.
@@ -471,51 +485,53 @@ pub const DESCRIPTION_WORK: u64 = 32;
 const _: () = assert!(SHARDS.is_power_of_two());
 const _: () = assert!(DATABASES <= u8::MAX as usize);
 
-/// Users of a cluster, `default` included.
+/// Limit (users): Users of a cluster, including `default`. The change gets `-ERR`.
 pub const USERS_MAX: usize = 10_000;
 
-/// Bytes of a users file, and so of all lines of `ACL LIST`. Each change stores all users again.
+/// Limit (users): Bytes of a users file, and of all lines of `ACL LIST`. The change gets `-ERR`.
+/// Each change stores all users again.
 pub const USERS_LENGTH: usize = 4 * 1024 * 1024;
 
-/// Bytes of a user's name.
+/// Limit (users): Bytes of a user name. The change gets `-ERR`.
 pub const USER_NAME_LENGTH: usize = 256;
 
-/// Bytes of a user's line in `ACL LIST`, and of the rules of one `ACL SETUSER`.
+/// Limit (users): Bytes of a user's rules, in `ACL LIST` or `ACL SETUSER`. The change gets `-ERR`.
 pub const USER_LENGTH: usize = 64 * 1024;
 
 /// Words in the rules of one `ACL SETUSER`: more than the line of any user has.
 pub const USER_WORDS: usize = 4096;
 
-/// Passwords of a user.
+/// Limit (users): Passwords of a user. The change gets `-ERR`.
 pub const USER_PASSWORDS: usize = 64;
 
-/// Selectors of a user, besides its own permissions.
+/// Limit (users): Selectors of a user. The change gets `-ERR`.
 pub const USER_SELECTORS: usize = 64;
 
-/// Key and channel patterns of a user. One that looks at a byte of a name several times counts as
-/// several.
+/// Limit (users): Key and channel patterns of a user; one with `?` or `[]` can count several times.
+/// The change gets `-ERR`.
 pub const USER_PATTERNS: u64 = 1024;
 
-/// Rules of a user for commands and categories.
+/// Limit (users): Rules of a user for commands and categories. The change gets `-ERR`.
 pub const USER_COMMAND_RULES: usize = 1024;
 
-/// Join tokens that a cluster keeps, valid or not.
+/// Limit (cluster): Valid join tokens. A further one is refused until you revoke one.
 pub const JOIN_TOKENS: usize = 64;
 
-/// Bearer tokens of one user, and again tickets. One more ends the one that expires first.
+/// Limit (users): HTTP tokens of one user, and likewise tickets. The one that expires first ends.
 pub const PASSES_PER_USER: usize = 1024;
 
-/// Bearer tokens and tickets of all users. More are refused.
+/// Limit (users): HTTP tokens and tickets of a cluster. A further one works only on the node that
+/// has issued it. The store refuses it.
 pub const PASSES_MAX: usize = 65_536;
 
-/// Fresh tokens of the etcd API of one user, and again extended ones. One more ends the one that
-/// expires first.
+/// Limit (etcd): New tokens of one user, and likewise extended ones. The one that expires first
+/// ends.
 pub const ETCD_TOKENS_PER_USER: usize = 16_384;
 
-/// Those of all users. One more ends a token of the user who has the most.
+/// Limit (etcd): Tokens of all users. A token of the user who has the most ends.
 pub const ETCD_TOKENS_MAX: usize = 65_536;
 
-/// Records that the audit trail keeps.
+/// Limit (users): Events in the audit trail. The oldest is dropped.
 pub const AUDIT_RECORDS: u64 = 10_000;
 
 /// Bytes of a text in such a record. A longer one is cut.
@@ -524,10 +540,10 @@ pub const AUDIT_TEXT_LENGTH: usize = 1024;
 /// Operations of one `SHARED.APPLY`.
 pub const OBJECT_OPERATIONS_MAX: usize = 1000;
 
-/// Bytes of a member in such an operation.
+/// Limit (web): Bytes of a member of a shared set. The operation is refused.
 pub const OBJECT_MEMBER_LENGTH: usize = 64 * 1024;
 
-/// Bytes of the members and tags of a shared set, beyond which `SHARED.APPLY` adds nothing.
+/// Limit (web): Bytes of the members and tags of a shared set. An addition gets `-ERR`.
 pub const OBJECT_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// Tags of one member. Only concurrent adds leave more than one.
@@ -551,21 +567,22 @@ pub const ETCD_WORDS_BYTES: usize = 17 * 1024 * 1024;
 /// The same under feature version 3.
 pub const ETCD_FIRST_WORDS_BYTES: usize = 2 * 1024 * 1024;
 
-/// Comparisons of an etcd transaction, and operations of each of its branches, nested ones
-/// included.
+/// Limit (etcd): Comparisons of a transaction, and operations of each branch, including nested
+/// ones. It fails with `too many operations in txn request`.
 pub const ETCD_OPERATIONS_MAX: usize = 1024;
 
-/// Levels of etcd transactions.
+/// Limit (etcd): Levels of nested transactions. The request fails with `too many operations`.
 pub const ETCD_NESTING_MAX: usize = 16;
 
-/// Keys of one etcd lease, and under feature version 3 keys that one request deletes.
+/// Limit (etcd): Keys of one lease. A further put fails. Under feature version 3, it also limits
+/// the keys that one request deletes.
 pub const ETCD_KEYS_AT_ONCE: u64 = 100_000;
 
 /// Leased keys from which the end of a session may take long, and leases from which their restart
 /// may.
 pub const ETCD_LEASED_MANY: u64 = 1000;
 
-/// The shortest time to live of an etcd lease, in seconds.
+/// Limit (etcd): Shortest TTL of a lease. A shorter one is raised.
 pub const ETCD_TTL_S_MIN: i64 = 2;
 
 /// Microseconds without a batch that count as an outage, if a new master ends them.

@@ -15,35 +15,37 @@ pub(super) const UNSENT_BYTES: u32 = 128 * 1024;
 /// Bytes that hyper buffers in each direction of a connection.
 pub(super) const BUFFER_LENGTH: usize = 64 * KIB;
 
-/// Header fields of a request. This is hyper's default, with which it needs no allocation.
+/// Limit (HTTP): Headers of a request. It gets 431. With this default, hyper needs no allocation.
 pub(super) const HEADERS_MAX: usize = 100;
 
 /// Limits on connections and requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Open connections. One more takes the place of one that has no request running.
+    /// Limit (HTTP): Connections; fewer if open files are short. A new one replaces an idle one, or
+    /// else gets 503.
     pub connections: usize,
     /// Further connections that are being told that there is no room.
     pub refusals: usize,
-    /// Bytes of the request line and the header fields.
+    /// Limit (HTTP): Bytes of the request line and the headers. The request gets 431.
     pub head_bytes: usize,
-    /// Time for a head from its first byte. The first one counts from the connection's start, and
-    /// includes the TLS handshake.
+    /// Limit (HTTP): Time for the request line and the headers. The request gets 408. It counts
+    /// from their first byte, or for the first request from the connection's start, before the TLS
+    /// handshake.
     pub head_time: Duration,
-    /// Bytes of a request's body.
+    /// Limit (HTTP): Bytes of a request body. The request gets 413.
     pub body_bytes: usize,
-    /// Time for a body.
+    /// Limit (HTTP): Time for a request body. The request gets 408.
     pub body_time: Duration,
-    /// Time without a byte of a body.
+    /// Limit (HTTP): Pause within a request body. The request gets 408.
     pub body_pause: Duration,
     /// Time without progress after which an upload or a stream gives its memory to a new request.
     pub stall_time: Duration,
     /// The same for a large response, whose progress shows in larger steps.
     pub download_stall_time: Duration,
-    /// Time in which a client takes no byte of a response.
+    /// Limit (HTTP): Time in which a client reads nothing of a response. The connection is closed.
     pub unread_time: Duration,
-    /// Time between two requests. It is longer than the 60 s of most load balancers, so that they
-    /// close first and send no request into a connection that is closing.
+    /// Limit (HTTP): Time between two requests. The connection is closed. Most load balancers close
+    /// first, after 60 s, and so send no request into a connection that is closing.
     pub idle_time: Duration,
     /// Time for which the rest of a refused request is read and dropped. A socket that is closed
     /// with unread input sends a reset, which may overtake the refusal.

@@ -101,10 +101,12 @@ impl Limits {
     }
 }
 
-/// Connections beyond the limit that may run connection commands, so that an operator can get in.
+/// Limit (connections): Spare connections beyond `client.connections_max`, for operators. Further
+/// ones get `-ERR max number of clients reached`.
 pub const CONNECTIONS_SPARE: usize = 16;
 
-/// How long a spare connection is kept, so that an idle one does not lock out the next operator.
+/// Limit (connections): Time for which a spare connection is kept. The node closes it, so that the
+/// next operator can connect.
 pub const SPARE_MAX: Span = Span::from_millis(3000);
 
 /// How long it may be idle in a cluster with users, while more than half of them are taken.
@@ -113,7 +115,7 @@ pub const SPARE_IDLE_MAX: Span = Span::from_millis(400);
 /// For so long a new client that has sent no request counts as neither plain nor anonymous.
 pub const ARRIVAL_MAX: Span = Span::from_millis(1000);
 
-/// How long a connection is kept that has to log in and has not (A8).
+/// Limit (connections): Time for a required login. The node closes the connection. See A8.
 pub const LOGIN_MAX: Span = Span::from_millis(10_000);
 
 /// Entries of `ACL LOG` at first, as in Redis.
@@ -128,7 +130,7 @@ pub const ACL_LOG_WORD: usize = 1024;
 /// The least time between two lines about denials in the node's log.
 pub const DENIAL_LINE_PAUSE: Span = Span::from_millis(1000);
 
-/// The longest `CLIENT PAUSE`, so that a typing error does not stop a node.
+/// Limit (connections): Length of a `CLIENT PAUSE`. A longer one is shortened. It may be a typo.
 pub const PAUSE_MAX: Span = Span::from_millis(3_600_000);
 
 /// The refusal of a connection beyond the limit.
@@ -143,19 +145,22 @@ pub const UNAUTHENTICATED_OUTPUT: usize =
 /// Capacity of an input or output buffer, in bytes, that an idle connection keeps.
 pub const BUFFER_RETAINED: usize = 16 * 1024;
 
-/// `SYNC` commands that a node answers at a time. Each has a thread, and pins a snapshot file.
+/// Limit (backups): `SYNC` commands that a node serves at a time. A further one gets `-TRYAGAIN`.
+/// Each has a thread, and pins a snapshot file.
 pub const EXPORTS_MAX: usize = 2;
 
 /// Bytes of an RDB file that its thread passes on at a time. A connection holds two parts at most.
 pub const EXPORT_PART_LENGTH: usize = 128 * 1024;
 
-/// `MIGRATE` commands that a node runs at a time. Each has a thread and a socket.
+/// Limit (backups): `MIGRATE` commands that a node runs at a time. A further one gets `-TRYAGAIN`.
+/// Each has a thread and a socket.
 pub const MIGRATIONS_MAX: usize = 16;
 
-/// Keys of one `MIGRATE`. All of them are read in one step, and deleted in one.
+/// Limit (backups): Keys of one `MIGRATE`. The command gets `-ERR`. All of them are read in one
+/// step, and deleted in one.
 pub const MIGRATED_KEYS_MAX: usize = 10_000;
 
-/// The longest timeout of `MIGRATE`: a silent target keeps its thread for so long.
+/// Limit (backups): Timeout of `MIGRATE`. A longer one is shortened. It ties up a thread.
 pub const MIGRATION_TIMEOUT_MAX: Span = Span::from_millis(600_000);
 
 /// Bytes at which a chunk is sent before the turn ends. One more short command still fits a batch.
@@ -250,31 +255,33 @@ pub(crate) const HEAVY_PATIENCE: [u64; 2] = [20, 3];
 /// Read tickets of one worker that are unanswered. Reads that arrive meanwhile share the next one.
 pub const TICKETS_IN_FLIGHT: usize = 2;
 
-/// Unsent bytes of a subscriber or a monitor from which on it is dismissed, as in Redis.
+/// Limit (messaging): Bytes that a subscriber or a monitor is behind. Its connection is closed, as
+/// in Redis.
 pub const SUBSCRIBER_OUTPUT_MAX: usize = 32 * MIB;
 
 /// For how long a dismissed client may take nothing of what it has left, before the reason.
 pub const DISMISSAL_MAX: Span = Span::from_millis(1000);
 
-/// Keys that a worker remembers for the connections that track them, each once for every
-/// connection: some 30 bytes each. Beyond that all of these are told to forget everything.
-/// `CONFIG SET tracking-table-max-keys` replaces it.
+/// Limit (messaging): Keys that the clients of one I/O thread track, unless
+/// `tracking-table-max-keys` is set. All of them are told to flush their caches. A key takes some
+/// 30 bytes for each connection.
 pub const TRACKED_MAX: usize = 2_000_000;
 
 /// Changed keys that a worker gathers for its `BCAST` clients before it sends them: 4 MiB.
 pub const GATHERED_KEYS_MAX: usize = 256 * 1024;
 
-/// Prefixes that one connection may track.
+/// Limit (messaging): Prefixes that one connection tracks. `CLIENT TRACKING` gets `-ERR`.
 pub const PREFIXES_MAX: usize = 128;
 
-/// Connection commands in one transaction. The log holds up all writes while it applies their acts.
+/// Limit (transactions): Commands about the connection or the node in one transaction. A further
+/// one gets `-ERR`. The log holds up all writes while it applies their acts.
 pub(super) const QUEUED_HERE_MAX: usize = 1000;
 
 /// Once the reply to `EXEC` has no room left, a connection command in it may still reply so many
 /// bytes, which tell whether it has had its effect.
 pub(super) const ELEMENT_ALWAYS: usize = 512;
 
-/// Bytes of each of them.
+/// Limit (messaging): Bytes of a tracked prefix. `CLIENT TRACKING` gets `-ERR`.
 pub const PREFIX_LENGTH_MAX: usize = 256;
 
 /// Seconds with a slow command that `LATENCY HISTORY` has, as in Redis.

@@ -108,14 +108,14 @@ pub const DIGESTS_KEPT: usize = 16;
 /// whole list must fit into a handshake.
 pub const STARTS_MAX: usize = 1000;
 
-/// Voters of a cluster. More would make every quorum slower and none safer.
+/// Limit (cluster): Voters. A further one is refused. It would make quorums slower, not safer.
 pub const VOTERS_MAX: usize = 7;
 
 /// Voters in any membership. Only [`Change::Seat`](crate::Change::Seat) exceeds [`VOTERS_MAX`], for
 /// hosts whose nodes fail in numbers, as the tabs of a browser do.
 pub const SEATS_MAX: usize = 21;
 
-/// Observers in one membership. The master sends every batch to each of them.
+/// Limit (cluster): Observers. A further one is refused. The master sends every batch to each.
 pub const OBSERVERS_MAX: usize = 16;
 
 /// Holders of read leases in one message, and in an acceptor's memory. This is enough for every

@@ -21,7 +21,7 @@ pub(super) const GATHERINGS_MAX: usize = 16;
 /// How long a worker spends on TLS handshakes in one turn. It completes the step that it has begun.
 pub(super) const HANDSHAKES_PER_TURN: Span = Span::from_millis(1);
 
-/// Bytes that a client may send in its handshake, most of them for its certificates.
+/// Limit (TLS): Bytes of a client's handshake, with its certificates. The connection is closed.
 pub(super) const HANDSHAKE_LENGTH_MAX: usize = 64 * 1024;
 
 /// Bytes of the longest TLS record, with its header (RFC 5246, section 6.2.3).
@@ -48,7 +48,7 @@ pub(super) const REFUSAL_SILENCE_MAX: Span = Span::from_millis(200);
 /// How long such a client has for its handshake and its first request.
 pub(super) const REFUSAL_MAX: Span = Span::from_millis(1000);
 
-/// How long a client of `SYNC` may take for one part of its file. Redis allows as much.
+/// Limit (backups): Time in which a client of `SYNC` reads nothing. The connection is closed.
 pub(super) const EXPORT_STALL_MAX: Duration = Duration::from_secs(60);
 
 /// Bytes of one reply of the target of `MIGRATE`.

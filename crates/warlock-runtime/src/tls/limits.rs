@@ -4,10 +4,11 @@ use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How long the built-in authority is valid.
+/// Limit (TLS): Lifetime of the built-in CA. Replace it earlier with `warlock-admin cert
+/// rotate-ca`.
 pub(super) const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3653);
 
-/// How long a node's built-in certificate is valid.
+/// Limit (TLS): Lifetime of a node's built-in certificate. The node replaces it before then.
 pub(super) const NODE_LIFETIME: Duration = DAY.saturating_mul(90);
 
 /// The age at which a node replaces its built-in certificate.
@@ -26,7 +27,7 @@ pub(super) const NOTICE_REPEATED: Duration = Duration::from_secs(3600);
 /// A certificate is valid from this long before it was made, for verifiers whose clock is behind.
 pub(super) const CLOCK_SKEW_MAX: Duration = DAY;
 
-/// How long a client may take for its handshake (A8).
+/// Limit (TLS): Time for a client's handshake. The node closes the connection. See A8.
 pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes of a file with certificates or a key. A bundle of all public authorities has 250 KiB.
