@@ -86,7 +86,7 @@ fn ask_oracles(rounds: &[Round]) -> Vec<Vec<Transcript>> {
 struct Difference {
     text: String,
     /// Commands wait only half a second for the node of a blocked client, and then only the number
-    /// of jobs is promised: see "Hand-over of an element" in `docs/reference/client-limits.md`.
+    /// of jobs is promised.
     may_be_late: bool,
 }
 

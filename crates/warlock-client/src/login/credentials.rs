@@ -29,7 +29,8 @@ use crate::limits::CREDENTIALS_BYTES_MAX;
 /// ...
 /// ```
 ///
-/// A value is the rest of its line, without the spaces around it. A section holds PEM.
+/// A value is the rest of its line, without the spaces around it. Quotes are part of it. A
+/// section holds PEM, and turns TLS on. Windows line ends and a byte order mark are accepted.
 ///
 /// A client reads the files again for each new connection, except for fields that the program has
 /// changed. While a file is missing or has a mistake, it uses what it has read before.

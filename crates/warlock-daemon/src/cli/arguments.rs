@@ -284,6 +284,9 @@ pub(super) struct LogArguments {
     pub(super) config: Option<PathBuf>,
 
     /// Print each command as a JSON object on one line
+    ///
+    /// Its keys are slot, time, user, command, keys, db, within, subjects and decided. A command
+    /// that is not shown as decided may still have been acknowledged
     #[arg(long)]
     pub(super) json: bool,
 }

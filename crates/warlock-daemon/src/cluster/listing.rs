@@ -55,16 +55,23 @@ pub(crate) fn list(
     }
 }
 
+/// A line of `log --json`, which is a public interface.
 #[derive(Serialize)]
 struct JsonLine<'a> {
     slot: u64,
     time: String,
+    /// The name, or `#` and the user's number if the name is unknown.
     user: &'a str,
+    /// `INCOMPLETE` lacks its first parts, and `INTERNAL ADMIN` is a security change by a node.
     command: &'a str,
     keys: Vec<String>,
+    /// Null for an administrative command.
     db: Option<u8>,
+    /// The enclosing commands, such as `EXEC` and `LOCK.GUARD`.
     within: &'a [String],
+    /// The owner in a lock request, or the users and settings that are changed.
     subjects: Vec<String>,
+    /// False if the node stopped before it recorded that a majority has the slot.
     decided: bool,
 }
 

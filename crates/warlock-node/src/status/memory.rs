@@ -8,13 +8,17 @@ use serde::{Deserialize, Serialize};
 pub struct MemoryStatus {
     pub used_bytes: u64,
     pub max_bytes: Option<u64>,
+    /// With consumer groups. On the `redis` backend, also the memory of the backing Redis.
     pub keys_bytes: u64,
     pub feeds_bytes: u64,
     pub object_history_bytes: u64,
+    /// Native locks, sessions and their kept replies.
     pub locks_bytes: u64,
     #[serde(default)]
     pub etcd_bytes: u64,
+    /// Other records, such as scripts, users, the audit trail and blocked clients.
     pub other_bytes: u64,
+    /// The five largest feeds that the user may read.
     pub largest_feeds: Vec<FeedStatus>,
 }
 

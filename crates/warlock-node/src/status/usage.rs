@@ -51,7 +51,9 @@ pub struct UserUsage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LimitUse {
-    /// What it limits, or `quota`.
+    /// What it limits: `connections` of the client port; `gateway_` with `connections`, `waits`,
+    /// `links`, `streams` or `feed_readers`; `etcd_` with `connections`, `links` or `watches`; the
+    /// cluster's `feeds`, `subscriptions`, `pattern_bytes` or `memory`; or `quota`.
     pub name: String,
     /// The node whose limit it is; `None` for one of the cluster.
     pub node: Option<u16>,

@@ -56,6 +56,7 @@ struct NewerFacts {
 #[serde(rename_all = "lowercase")]
 enum Verified {
     Records,
+    /// The backup has a newer feature version, snapshot version or file format.
     Checksums,
 }
 

@@ -129,6 +129,7 @@ fn status_of(unit: Unit, member: &Member) -> Result<String, Failure> {
 }
 
 /// The result of both commands, as JSON and as text. Its JSON form is a public interface.
+/// `init` adds `token`, and counts a new token as `changed`.
 pub(super) fn outcome(
     enrolment: &Enrolment,
     (file, member): (&Written, &Member),

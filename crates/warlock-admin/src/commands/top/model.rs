@@ -31,6 +31,7 @@ pub(super) struct Sample {
     pub(super) lock_totals: Option<LockTotals>,
     /// Those with waiters, the longest waits first.
     pub(super) locks: Vec<Lock>,
+    /// Why `locks` is empty, if the locks could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) locks_error: Option<String>,
     /// Of all nodes that answer, the busiest first.

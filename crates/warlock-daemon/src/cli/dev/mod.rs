@@ -100,6 +100,9 @@ pub(super) struct DevOptions {
     #[arg(long)]
     demo: bool,
     /// Print each event as one line of JSON
+    ///
+    /// The key `event` is ready, master, exited, restarted or stopped (no master). The first line
+    /// is `ready`, with the lists nodes, pids, clients, peers, http, gateway, etcd and logs
     #[arg(long)]
     json: bool,
     /// Run a small cluster for tests until standard input closes. It does not sync, and ignores the

@@ -41,6 +41,8 @@ impl Cluster {
         !self.json && io::stdout().is_terminal()
     }
 
+    /// This form is a public interface. `gateway` and `etcd` have null for an API that is off, and
+    /// one of `code` and `signal` is null. A restarted node may not serve yet.
     fn as_json(&self, event: Event<'_>) -> Value {
         let list = |item: fn(&Child) -> Value| Value::from_iter(self.children.iter().map(item));
         match event {

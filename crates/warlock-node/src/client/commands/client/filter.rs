@@ -1,4 +1,6 @@
 //! Parses the filters of `CLIENT LIST` and `CLIENT KILL`, and the scope of a command.
+//!
+//! A connection must match all filters. `NOT-` negates any but `MAXAGE`, `IDLE` and `SKIPME`.
 
 use std::collections::BTreeSet;
 
