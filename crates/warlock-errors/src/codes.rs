@@ -18,7 +18,7 @@ catalogue! {
             call of `SESSION.ONCE`, unless the message says that repeating cannot tell.",
         /// The named disk, memory or quota is full. The command was not executed.
         OutOfMemory = "OOM" => "Free disk space or memory, or raise the quota."
-            see "operating/troubleshooting/storage.md#disks-and-memory",
+            see "operating/troubleshooting.md#disks-and-memory",
         /// Earlier scripts took too long, under feature version 3 or lower. It had no effect.
         Busy = "BUSY" => "Retry.",
         /// The token does not hold the lock.
@@ -228,7 +228,8 @@ catalogue! {
         DataDirUnusable = "data-dir-unusable" => "Follow the advice in the message."
             see "operating/troubleshooting.md",
         /// The first release wrote the data directory.
-        NeedsMigration = "needs-migration" => "Run `warlockd migrate`." see "operating/migrate.md",
+        NeedsMigration = "needs-migration" => "Run `warlockd migrate`."
+            see "operating/upgrading.md#migrate-from-the-first-release",
         /// The cluster or the data needs a newer version than this node runs.
         NodeTooOld = "node-too-old" => "Upgrade this node." see "operating/upgrading.md",
         /// The node was removed. A removed member cannot use its data directory again.
@@ -237,7 +238,7 @@ catalogue! {
         /// The cluster refused this node's request to join, or the bootstrap cannot finish.
         NotAdmitted = "not-admitted" => "Check that the node's volume is mounted. Then follow the \
             advice in the message."
-            see "operating/troubleshooting/start.md#starting-a-cluster",
+            see "operating/troubleshooting.md#starting-a-cluster",
         /// The node should join a cluster, but its data directory holds a one-node cluster from an
         /// earlier start.
         OwnCluster = "own-cluster" => "To join, move the directory aside and restart. To keep its \
@@ -246,7 +247,7 @@ catalogue! {
         /// another node was restored too.
         RivalCluster = "rival-cluster" => "Decide which cluster to keep, and stop the other one \
             permanently."
-            see "operating/troubleshooting/data.md#two-clusters-have-the-same-origin",
+            see "operating/troubleshooting.md#two-clusters-have-the-same-origin",
         /// A write or sync of the log failed. The node stopped so that it confirms nothing that is
         /// not durable.
         LogWriteFailed = "log-write-failed" => "Fix the disk error in the message, and start the \
@@ -255,7 +256,7 @@ catalogue! {
         /// The `engine` directory of the `disk` backend is unmounted, moved or damaged.
         EngineUnreadable = "engine-unreadable" => "A node with peers fetches the data from them. \
             Otherwise put the directory back, or restore a backup."
-            see "operating/troubleshooting/storage.md#the-engine-cannot-be-read",
+            see "operating/troubleshooting.md#the-engine-cannot-be-read",
         /// The disk of the `disk` backend is full or failing. No data is lost, and the node can
         /// still start with its previous backend.
         EngineWriteFailed = "engine-write-failed" => "Free space or repair the disk, then start \

@@ -521,8 +521,8 @@ Each setting can be given in three ways. A flag overrides a variable, which over
 | TOML file (`--config`) | key in a section | `listen = \"0.0.0.0:6379\"` under `[client]` |
 
 `warlockd check-config FILE` validates a file. A node reads its settings when it starts; see
-[Restart and reconfigure nodes](../operating/maintenance.md). It also takes the
-[flags of `redis-server`](../operating/redis-conf.md).
+[Change settings](../operating/membership.md#change-settings). It also takes the
+[flags of `redis-server`](../operating/import.md#convert-the-configuration).
 
 A path may start with `~` or `$HOME`. No other variable is expanded. A node logs a warning for each
 unknown variable that starts with `WARLOCK_`, and refuses to start if the name is a likely typo.

@@ -56,7 +56,7 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       one transaction share that memory: their replies count towards it, and so \
                       does the data that they add beyond their arguments. \
                       `INFO` and the like describe \
-                      [the cluster](../operating/redis-dashboards.md#info-in-a-script), \
+                      [the cluster](../operating/monitoring.md#info-in-a-script), \
                       not a node. A script tracks the keys that it declares and those that it \
                       reads. Lua differs as follows: `pairs` iterates in insertion order; \
                       `table.sort` is stable; `#` may stop at a different hole; tables are never \
@@ -115,7 +115,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     (
         "config",
-        "Some parameters change [one node](../operating/maintenance.md#change-a-running-node) \
+        "Some parameters change [one node](../operating/membership.md#change-a-running-node) \
          until it restarts, and others the cluster, permanently. Those that tune encodings and the \
          like are remembered and have no effect. The rest accept only their current value. \
          `keymiss` events are never sent.",
@@ -167,7 +167,7 @@ const DIFFERENT: &[(&str, &str)] = &[
         "Hexadecimal numbers and numbers outside the range of a `double` are rejected, as in all \
          commands.",
     ),
-    ("info", "Has the [fields that have a meaning](../operating/redis-dashboards.md) here."),
+    ("info", "Has the [fields that have a meaning](../operating/monitoring.md) here."),
     ("keys", PATTERN),
     ("lastsave", "Refers to the snapshots of this node."),
     ("latency", "The only event is `command`. Times exclude the wait for the log."),
