@@ -31,7 +31,9 @@ def facts() -> set[str]:
     for path in [PACKAGE, f"{PACKAGE}.asyncio"]:
         module = importlib.import_module(path)
         for name in module.__all__:
-            found.update(of_class(f"{path}.{name}", getattr(module, name)))
+            member = getattr(module, name)
+            describe = of_class if inspect.isclass(member) else of_function
+            found.update(describe(f"{path}.{name}", member))
         home = sys.modules[module.Warlock.__module__]
         for name in RETURNED:
             found.update(of_class(f"{path}.({name})", getattr(home, name)))

@@ -9,10 +9,12 @@
 
 from ._blocking import Election, HeldLock, Lock, Session, Warlock, Watcher
 from ._core.election import Leader
+from ._core.login import redis_options
 from ._core.watch import Change, Reset
 from .errors import LockLost, LockTimeout, OutcomeUnknown, Rejected, Unavailable, WarlockError
 
 __all__ = [
     "Change", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout", "OutcomeUnknown",
     "Rejected", "Reset", "Session", "Unavailable", "Warlock", "WarlockError", "Watcher",
+    "redis_options",
 ]  # fmt: skip

@@ -30,6 +30,7 @@ from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.ledger import Loss
 from ._core.lock import BaseHeldLock, BaseLock, finished
+from ._core.login import redis_options
 from ._core.native import caller
 from ._core.on_behalf import OnBehalf, calling_task
 from ._core.runtime import Asyncio, Runtime
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Change", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout", "OutcomeUnknown",
     "Rejected", "Reset", "Session", "Unavailable", "Warlock", "WarlockError", "Watcher",
+    "redis_options",
 ]  # fmt: skip
 
 P = ParamSpec("P")

@@ -189,6 +189,26 @@ def read_credentials(source: Source) -> dict[str, str]:
     return parts
 
 
+def redis_options(credentials: File) -> dict[str, Any]:
+    """The login in a credentials file, as arguments of redis-py: `Redis(host, port, **options)`.
+
+    The file is read once. Its CA turns TLS on, and redis-py trusts it besides those of the system.
+    A file with a client certificate raises `ValueError`: redis-py needs that in a file of its own.
+    """
+    options: dict[str, Any] = read_credentials(Source(credentials))
+    if options.keys() & {"certificate", "key"}:
+        raise ValueError(
+            f"{credentials}: redis-py cannot take a client certificate from this file: use one "
+            "from `warlock-admin user add`, or pass ssl_certfile and ssl_keyfile"
+        )
+    if "ca" in options:
+        tls_context(options)  # redis-py would notice a damaged CA only when it connects.
+        ca = options.pop("ca").encode("ascii", "ignore").decode()
+        # By default, redis-py 5 does not check the name in a certificate.
+        options |= {"ssl": True, "ssl_ca_data": ca, "ssl_check_hostname": True}
+    return options
+
+
 def tls_context(parts: dict[str, Any]) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
