@@ -152,6 +152,7 @@ impl Suite {
             Case::AgainstValkey => self.against_valkey(),
             Case::AgainstEtcd => self.against_etcd(),
             Case::TlsCost => self.tls_cost(),
+            Case::ClockFreeReads => self.clock_free_reads(),
             Case::ReleaseCost => self.release_cost(),
             Case::Latency => self.latency(),
             Case::Pauses => self.pauses(),

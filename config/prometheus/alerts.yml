@@ -155,14 +155,6 @@ groups:
           description: It differs from the cluster's time by a second or more.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlockclockoff
 
-      - alert: WarlockLongLockWait
-        expr: max by (job) (warlock_locks_longest_wait_seconds) > 300
-        labels: {severity: warning}
-        annotations:
-          summary: "A lock of {{ $labels.job }} may be stuck"
-          description: A request has waited for more than 5 minutes.
-          runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocklonglockwait
-
       # The last line adds the label `user`. Memory has alerts of its own.
       - alert: WarlockLimitNearlyReached
         expr: |

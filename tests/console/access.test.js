@@ -129,8 +129,10 @@ test('a user with patterns sees nothing else, and a revocation ends its stream',
   await page.context().close();
 });
 
+const readManual = (page) => readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
+
 test("the manual's user forces a lock, and cannot close the session of another", async () => {
-  const manual = readFileSync(new URL('../../docs/operating/console.md', import.meta.url), 'utf8');
+  const manual = readManual('operating/monitoring.md');
   const [, line] = /redis-cli (ACL SETUSER oncall [^`]*)/.exec(manual);
   await cluster.ask(line.replace(/['\\]/g, '').replace(/\s+/g, ' ').trim());
   for (const owner of ['one', 'two'])

@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Cluster, confirm, eventually, launch, open, press, sees, visit } from './harness.js';
 
 const VIEWS = ['cluster', 'locks', 'sessions', 'keys', 'live', 'speed', 'access', 'usage'];
@@ -151,6 +153,30 @@ test('markup and escapes of users stay text on every page', async () => {
   await assert.rejects(refusal, /TrustedHTML/);
   await eventually(() => assert.equal(page.faults.length, 1));
   page.faults.pop();
+});
+
+test('a user with a prefix is that of warlock-admin user add', async () => {
+  await visit(page, 'access');
+  await press(page, 'Add a user');
+  await page.getByLabel('Name').fill('by-form');
+  await page.getByLabel('Rules').fill('>word');
+  await page.getByLabel('Key prefix').fill('a[1]:*');
+  await confirm(page, 'Apply');
+  await sees(page, 'no * at its end');
+  await page.getByLabel('Key prefix').fill('a[1]:');
+  await confirm(page, 'Apply');
+  await sees(page, 'The user by-form is saved');
+  const folder = mkdtempSync(join(tmpdir(), 'warlock-user-'));
+  cluster.admin(1, 'user', 'add', 'by-tool', '--prefix', 'a[1]:', '--out', join(folder, 'login'));
+  rmSync(folder, { recursive: true });
+  const users = cluster.admin(1, 'exec', 'ACL', 'LIST').split('\n');
+  // The order of the rules for keys and channels has no effect.
+  const [byForm, byTool] = ['by-form', 'by-tool'].map((name) => {
+    const parts = users.find((it) => it.includes(name)).replace(/.*#\w+|\)/g, '').split(' (');
+    return parts.map((it) => [it.match(/[~&]\S+/g).sort(), it.replace(/[~&]\S+ /g, '')]);
+  });
+  assert.deepEqual(byForm, byTool);
+  await cluster.ask('ACL DELUSER by-form by-tool');
 });
 
 test('the rules of a user are edited and tried', async () => {

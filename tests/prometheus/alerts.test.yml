@@ -230,18 +230,6 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="WarlockClockOff", job="a", instance="n1"}'}
 
-  - name: every node reports the same waiter
-    interval: 1m
-    input_series:
-      - {series: 'warlock_locks_longest_wait_seconds{job="a", instance="n1"}', values: 0+60x9}
-      - {series: 'warlock_locks_longest_wait_seconds{job="a", instance="n2"}', values: 0+60x9}
-    promql_expr_test:
-      - {eval_time: 5m, expr: *firing, exp_samples: []}
-      - eval_time: 6m
-        expr: *firing
-        exp_samples:
-          - {value: 1, labels: '{alertname="WarlockLongLockWait", job="a"}'}
-
   - name: a user leaks connections, and a quota is half used
     interval: 1m
     input_series:

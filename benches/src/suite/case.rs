@@ -119,6 +119,8 @@ pub enum Case {
     AgainstEtcd,
     /// For the manual: TLS and a user against neither.
     TlsCost,
+    /// For the manual: `clock-free-reads` against reads under the lease.
+    ClockFreeReads,
     /// For the manual: the build of `cargo install` against the one under test.
     ReleaseCost,
     /// For the manual: latency and throughput of writes, from 1 to 1,000 clients.
@@ -195,6 +197,7 @@ impl Case {
             Self::AgainstZookeeper => "against-zookeeper",
             Self::AgainstEtcd => "against-etcd",
             Self::TlsCost => "tls-cost",
+            Self::ClockFreeReads => "clock-free-reads",
             Self::ReleaseCost => "release-cost",
             Self::Latency => "latency",
             Self::Pauses => "pauses",

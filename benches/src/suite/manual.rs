@@ -1,9 +1,12 @@
 //! The cases of `docs/reference/performance.md`. Each measures only the rows that the page shows.
 
+use std::time::Duration;
+
 use super::{Case, Suite};
 use crate::cases::contests::Contest;
 use crate::cases::failover::{self, Departure};
 use crate::cases::{applications, etcd, footprint, locks, security};
+use crate::client::Client;
 use crate::pairs::run_once;
 use crate::report::{Bar, Floor, Rates, Runs, Spread, Unit, Verdict, with_range};
 use crate::system::System;
@@ -71,6 +74,21 @@ impl Suite {
             security::secure(&self.admin(), &mut secured)?;
             let name = format!("TLS and a user against neither: {name}");
             self.contest(Case::TlsCost, &name, workload, &mut secured, &open)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn clock_free_reads(&mut self) -> Result<()> {
+        for (name, workload) in [
+            ("`GET`, one client", Workload { connections: 1, ..load(1, 100) }),
+            ("`GET`", load(1, 100)),
+            ("`GET`, 16 in flight", load(16, 100)),
+        ] {
+            let (mut clock_free, leased) = (self.fresh()?, self.fresh()?);
+            let mut client =
+                Client::connect(clock_free.nodes()[0].client, Duration::from_secs(10))?;
+            client.request(&[b"CONFIG", b"SET", b"clock-free-reads", b"yes"])?;
+            self.contest(Case::ClockFreeReads, name, workload, &mut clock_free, &leased)?;
         }
         Ok(())
     }

@@ -24,7 +24,7 @@
 //! | [`Held`] | a view ends when its voters hold all before it; newcomers caught up | M3, M6 |
 //! | [`LowerViews`] | nobody acts in a view that it knows to be over, or is no part of | M4 |
 //! | [`leaver_is_silent`], [`grants_outlast_views`] | leases and views | M5, L1 |
-//! | [`Dates`] | no minority of wall clocks sets the date | `docs/concepts/time.md` |
+//! | [`Dates`] | no minority of wall clocks sets the date | `docs/concepts/guarantees.md` |
 //! | [`Liveness`] | after the faults the cluster serves and converges | election |
 //!
 //! The checkers in `history/` read only a [`History`](crate::history::History) of client

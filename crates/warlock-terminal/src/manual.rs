@@ -24,8 +24,9 @@ pub fn write_pages(command: Command, section: &str, directory: &Path) -> io::Res
     fs::create_dir_all(directory)?;
     let mut command = command.disable_help_subcommand(true);
     command.build();
-    let subcommands = command.get_subcommands().filter(|command| !command.is_hide_set());
-    for command in [&command].into_iter().chain(subcommands) {
+    let mut left = vec![&command];
+    while let Some(command) = left.pop() {
+        left.extend(command.get_subcommands().filter(|command| !command.is_hide_set()));
         let man = Man::new(command.clone()).section(section).source(SOURCE).manual("Warlock");
         fs::write(directory.join(man.get_filename()), page(command, &man)?)?;
     }

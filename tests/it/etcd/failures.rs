@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 use warlock_tests::{Cluster, Http, Node, eventually};
 
 use super::client::{Etcd, NO_LEADER};
-use super::list;
+use super::{builder, command, list};
 
 #[test]
 fn a_node_without_a_majority_ends_only_the_streams_that_need_a_leader() {
@@ -31,6 +31,35 @@ fn a_node_without_a_majority_ends_only_the_streams_that_need_a_leader() {
     assert_eq!(client.get("refused"), Json::Null);
     let executions = client.get("undecided")["version"].as_u64().unwrap_or(0);
     assert!(executions <= u64::from(error != NO_LEADER), "{executions} after {error}");
+}
+
+/// The simulator stops clocks under the setting (L7).
+#[test]
+fn clock_free_reads_wait_for_the_log_on_every_port() {
+    const READS: i64 = 20;
+    let mut cluster = builder().with_gateway().start();
+    let master = cluster.master();
+    command(cluster.node(master), &format!("WARLOCK LOCAL-READS ADD {}", master % 3 + 1));
+    command(cluster.node(master), "CONFIG SET clock-free-reads yes");
+    for node in &cluster.nodes {
+        let (etcd, mut redis) = (Etcd::of(node), node.connect());
+        assert_eq!(command(node, "SET key value"), "OK");
+        redis.ok(&["READONLY"]);
+        let reads: [&mut dyn FnMut(); 3] = [
+            &mut || assert_eq!(redis.text(&["GET", "key"]), "value"),
+            &mut || assert_eq!(etcd.get("absent"), Json::Null),
+            &mut || _ = node.gateway().get("/v1/keys/key").assert_status(200),
+        ];
+        for (port, read) in reads.into_iter().enumerate() {
+            let before = node.digest().unwrap().0;
+            (0..READS).for_each(|_| read());
+            assert!(node.digest().unwrap().0 >= before + READS, "port {port} of n{}", node.id);
+        }
+    }
+    cluster.others(master).into_iter().for_each(|other| cluster.node_mut(other).pause());
+    let mut client = cluster.node(master).connect();
+    client.ok(&["READONLY", "ANY"]);
+    assert_eq!(client.text(&["GET", "key"]), "value");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The procedures of `docs/operating/rollback.md` and `undo.md`, on every backend.
+//! The procedures of `docs/operating/recovery.md`, on every backend.
 
 use std::process::Command;
 use std::{fs, thread};

@@ -95,7 +95,7 @@ pub(crate) enum Objection {
     #[error(
         "this node does not have the state before {0}, so nothing was changed: {1}. It was already \
          rolled back, and its earlier files are in {2}. Do not recover another node of the former \
-         cluster. To choose another slot, see docs/operating/rollback.md"
+         cluster. To choose another slot, see docs/operating/recovery.md"
     )]
     RolledBack(Slot, String, String),
     #[error("cannot keep the old files, so nothing was changed: {0}. Check the space in data_dir")]

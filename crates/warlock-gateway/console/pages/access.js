@@ -151,6 +151,31 @@ function users(all) {
 const wordsOf = (line) =>
   (line.match(/\([^)]*\)|"[^"]*"|\S+/g) ?? []).map((it) => it.replace(/^"(.*)"$/s, '$1'));
 
+const PREFIX_FIELD = {
+  name: 'prefix',
+  label: 'Key prefix',
+  hint: 'Such as app: for an application. It gives the rights of warlock-admin user add.',
+  isOptional: true,
+};
+
+/** The rules of `warlock-admin user add --prefix`. A test compares them. @param {string} prefix */
+function applicationRules(prefix) {
+  if (/\*$|\s/.test(prefix)) throw new Invalid('A prefix has no space, and no * at its end.');
+  const own = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
+  const rules = `on ~__watch__:${own} ~${own} &${own} +@write +@lock -function +eval +evalsha +fcall
+    +@read +@pubsub +@transaction +@connection +cluster +sentinel -@dangerous
+    +info +role +time +keys +sort_ro +acl|whoami +warlock|ready +warlock|version
+    +script|load +script|exists +eval_ro +evalsha_ro +fcall_ro +sort +restore`;
+  const events = `&+sentinel &+slave &+slave-reconf-done &[-+]* &[-+]odown &[-+]sdown
+    &__keyevent@0__:* &__keyspace@0__:${own} &__lock__:${own} &__redis__:invalidate &${own}
+    &switch-master +subscribe +psubscribe`;
+  return [
+    ...rules.split(/\s+/),
+    `(${events.replace(/\s+/g, ' ')})`,
+    `(&__session__:* ~${own} +subscribe +lock.acquire)`,
+  ];
+}
+
 /** @param {User | undefined} seen The user to change, or none for a new one. */
 const edit = (seen) =>
   act({
@@ -171,21 +196,22 @@ const edit = (seen) =>
         ),
       ],
       fields: [
-        ...(seen ? [] : [{ name: 'user', label: 'Name' }]),
+        ...(seen ? [] : [{ name: 'user', label: 'Name' }, PREFIX_FIELD]),
         {
           name: 'rules',
           label: seen ? 'Rules to apply on top of these' : 'Rules',
           hint: seen
             ? 'As in ACL SETUSER, such as: off, +get, resetkeys ~app:*, resetpass >password'
-            : 'As in ACL SETUSER. For an application, prefer the command warlock-admin user add.',
+            : 'As in ACL SETUSER. With a prefix, only the password is needed, such as >secret',
         },
       ],
-      async run({ user = seen?.user ?? '', rules }) {
+      async run({ user = seen?.user ?? '', prefix = '', rules }) {
         const now = (await loadUsers()).find((it) => it.user === user.trim());
         if (!seen && now) throw new Invalid('There is a user with this name.');
         if (now?.line !== seen?.line)
           throw new Outdated('The user has changed since it was shown.');
-        await command('ACL', 'SETUSER', user.trim(), ...wordsOf(rules));
+        const given = prefix.trim() ? applicationRules(prefix.trim()) : [];
+        await command('ACL', 'SETUSER', user.trim(), ...given, ...wordsOf(rules));
         return `The user ${plain(user)} is saved.`;
       },
     }),

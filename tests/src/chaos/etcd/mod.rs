@@ -4,13 +4,14 @@ mod calls;
 mod grpc;
 mod watcher;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
-use warlock_checkers::actors::etcd::{ALL_KEYS, Calls, Request};
+use warlock_checkers::actors::etcd::{ALL_KEYS, Calls, Operands, Request};
 use warlock_checkers::check::{TtlBound, judge_etcd};
 use warlock_checkers::random::Random;
 use warlock_etcd_messages::AuthenticateRequest;
@@ -70,6 +71,8 @@ struct Record {
     calls: Calls,
     /// The highest revision that a client has asked to compact.
     floor: i64,
+    /// The user of each lease. No other may use it.
+    lessees: BTreeMap<i64, &'static str>,
     /// Responses that no fault explains.
     oddities: Vec<String>,
     tally: EtcdTally,
@@ -77,7 +80,8 @@ struct Record {
 
 #[derive(Debug)]
 enum Role {
-    Writer,
+    /// With its user.
+    Writer(&'static str),
     Reader,
     Watcher(Watcher),
 }
@@ -91,7 +95,7 @@ impl EtcdClients {
         let nodes = arena.endpoints(|node| node.etcd_address());
         let stage = Arc::new(Stage { nodes, meter: Arc::clone(meter), record: Mutex::default() });
         let spans = [ALL_KEYS, ALL_KEYS, b'b'..b'e', b'c'..b'd'];
-        let roles = [Role::Writer, Role::Writer, Role::Writer, Role::Reader].into_iter();
+        let roles = USERS.map(Role::Writer).into_iter().chain([Role::Reader]);
         let roles = roles.chain(spans.map(|span| Role::Watcher(Watcher::new(span))));
         let mut random = Random::new(seed);
         let threads = roles.enumerate().map(|(number, role)| {
@@ -162,11 +166,13 @@ impl Stage {
         Ok(())
     }
 
-    /// Draws a request and records it, unless it is one for a watcher.
+    /// Draws a request and records it, unless it is one for a watcher or for another user.
     fn begin(&self, role: &Role, random: &mut Random) -> Option<(usize, Request)> {
         let record = &mut *self.record();
         let request = match role {
-            Role::Writer => record.calls.next_write(random),
+            Role::Writer(user) => {
+                Some(record.calls.next_write(random)).filter(|it| record.claim(it, user))?
+            }
             Role::Reader | Role::Watcher(_) => record.calls.next_read(random),
         };
         if let Request::Compact(floor) = request {
@@ -182,6 +188,20 @@ impl Stage {
 
     fn record(&self) -> MutexGuard<'_, Record> {
         self.record.lock().expect("no client panics")
+    }
+}
+
+impl Record {
+    /// Whether `user` may use the lease of a request. A new lease becomes its own.
+    fn claim(&mut self, request: &Request, user: &'static str) -> bool {
+        let (Request::Write(_, Operands { lease, .. })
+        | Request::Grant(lease)
+        | Request::Renew(lease)
+        | Request::Revoke(lease)) = request
+        else {
+            return true;
+        };
+        *lease == 0 || *self.lessees.entry(*lease).or_insert(user) == user
     }
 }
 

@@ -165,7 +165,7 @@ impl Enrolment {
         let message = format!("{} was edited, and is not replaced", file.display());
         Err(Failure::new(ErrorCode::FileExists, message).advise(
             "Move that file aside and run this command again, or go on by hand as \
-             docs/operating/install.md describes.",
+             docs/operating/by-hand.md describes.",
         ))
     }
 

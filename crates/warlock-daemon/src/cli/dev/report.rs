@@ -107,7 +107,7 @@ impl Cluster {
             "\n  Data and logs are in {}{}.\n\n  Try in another terminal:\n    \
              redis-cli -p {port} SET lock:demo me NX PX 30000\n    \
              redis-cli -p {} GET lock:demo\n    \
-             {}{} --addr 127.0.0.1:{port} status\n\n  Ctrl-C stops everything.\n",
+             {}export WARLOCK_ADDR=127.0.0.1:{port}\n    {} status\n\n  Ctrl-C stops everything.\n",
             self.data.display(),
             if self.is_kept { "" } else { ", until Ctrl-C; --data-dir DIR keeps them" },
             last.ports.client,

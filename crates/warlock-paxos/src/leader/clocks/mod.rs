@@ -1,6 +1,6 @@
 //! The leader's clocks: the log clock, and the wall clocks that start it and set its date.
 //!
-//! `docs/concepts/time.md` has the rules that users see.
+//! `docs/concepts/guarantees.md` has the rules that users see.
 //!
 //! # Downtime
 //!
