@@ -181,6 +181,9 @@ impl Arena {
         let (client, http, peer) = (address(node.client), address(node.http), address(node.peer));
         let data = self.place_of_copy(place).display().to_string();
         let mut all = vec!["--data_dir", &data, "--client.listen", &client, "--http.listen", &http];
+        if self.setup.has_etcd {
+            all.extend(["--etcd.listen", ""]);
+        }
         if !flags.contains(&"--peer.listen") {
             all.extend(["--peer.listen", &peer]);
         }

@@ -280,6 +280,9 @@ impl Replica {
     ) {
         let relay = mastership.and_then(|master| master.detour());
         assert!(relay != Some(self.node), "{} would be its own relay", self.node);
+        if mastership.map(|it| it.ballot) != self.mastership.map(|it| it.ballot) {
+            self.submissions.note_new_master(now);
+        }
         self.mastership = mastership;
         if mastership.is_none() {
             self.lease.publish_leased(Vec::new(), out);

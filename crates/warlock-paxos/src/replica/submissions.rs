@@ -179,6 +179,12 @@ impl Submissions {
         self.resend_at = self.resend_at.map(|at| at.min(now.after(self.resend_interval())));
     }
 
+    /// Ends the long waits of an outage. A lost proposal holds up all later ones until it is resent.
+    pub(super) fn note_new_master(&mut self, now: Instant) {
+        self.resends = 0;
+        self.note_round_trip(now, self.round_trip);
+    }
+
     fn resend_interval(&self) -> Span {
         self.patience().per_mille(1000 << self.resends)
     }
@@ -359,6 +365,18 @@ mod tests {
         assert_eq!(proposed(&mut out), []);
         submissions.flush(at(0), next, Slot::new(9), &mut out);
         assert_eq!(proposed(&mut out), [(2, 101, None)]);
+    }
+
+    #[test]
+    fn a_new_master_is_asked_again_without_the_backoff_of_the_outage() {
+        let (mut submissions, mut out) = (submissions(0), Vec::new());
+        assert!(submissions.submit(1, Bytes::from_static(b"x"), at(60_000)));
+        let silent = master(1, Slot::FIRST);
+        submissions.flush(at(0), silent, Slot::FIRST, &mut out);
+        [500, 1500].into_iter().for_each(|ms| submissions.handle_timeout(at(ms), silent, &mut out));
+        assert_eq!(submissions.next_timeout(), Some(at(3500)));
+        submissions.note_new_master(at(1600));
+        assert_eq!(submissions.next_timeout(), Some(at(2100)));
     }
 
     #[test]
