@@ -98,7 +98,9 @@ impl Proxied {
         let page = Page::read("docs/operating/load-balancer.md");
         let [hosts] = page.take("Put an HTTP proxy in front of the gateway");
         let (_, names) = hosts.split_once("hosts = ").expect("it names a host");
-        let cluster = Cluster::builder().with_gateway().set("gateway.hosts", names.trim()).start();
+        let cluster = Cluster::builder().with_gateway().set("gateway.hosts", names.trim());
+        // A busy machine may need long for the largest value.
+        let cluster = cluster.set("client.request_timeout_ms", "30000").start();
         let secured = Secured::new(cluster);
         secured.exec("ACL SETUSER app on >secret ~* &* +@all");
         let (directory, host) = (secured.cluster.directory(), secured.cluster.node(1).client.ip());

@@ -179,7 +179,7 @@ impl Submissions {
         self.resend_at = self.resend_at.map(|at| at.min(now.after(self.resend_interval())));
     }
 
-    /// Ends the long waits of an outage. A lost proposal holds up all later ones until it is resent.
+    /// Ends the backoff of an outage. A lost proposal holds up all later ones until it is resent.
     pub(super) fn note_new_master(&mut self, now: Instant) {
         self.resends = 0;
         self.note_round_trip(now, self.round_trip);

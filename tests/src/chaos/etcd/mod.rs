@@ -22,6 +22,7 @@ use self::watcher::Watcher;
 use super::arena::Arena;
 use super::endpoints::Endpoints;
 use super::meter::Meter;
+use super::shortage::Shortage;
 use crate::audience::RATE_ERROR_PPM;
 
 const USERS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -113,7 +114,8 @@ impl EtcdClients {
         for thread in self.threads {
             thread.join().map_err(|panic| super::message(panic.as_ref()))?;
         }
-        let record = self.stage.record();
+        let mut record = self.stage.record();
+        record.calls.overflows = self.stage.has_lacked_memory();
         if let Some(oddity) = record.oddities.first() {
             return Err(format!("etcd: {oddity}"));
         }
@@ -180,6 +182,11 @@ impl Stage {
         }
         let is_call = !matches!(request, Request::Changes { .. });
         is_call.then(|| (record.calls.begin(request.clone(), self.meter.now_ns()), request))
+    }
+
+    /// A node that lacks memory compacts the history by itself.
+    fn has_lacked_memory(&self) -> bool {
+        self.meter.faults().contains_key(Shortage::Memory.name())
     }
 
     fn goes_on(&self, end: Instant) -> bool {

@@ -80,9 +80,11 @@ impl Watcher {
         if covered < start - 1 {
             record.oddities.push(format!("a watch from {start} goes back: {response:?}"));
         }
+        // The compacted revision has lost its previous values.
+        let floor = if stage.has_lacked_memory() { covered } else { record.floor };
         let (page, floor) = match is_compacted {
             true => (Value::Null, response.compact_revision),
-            false => (Array(response.events.iter().flat_map(fields).collect()), record.floor),
+            false => (Array(response.events.iter().flat_map(fields).collect()), floor),
         };
         let newest = if is_compacted { floor } else { covered };
         let numbers = [covered, newest, floor.min(newest), 0].map(Integer);
