@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs commands in a Debian tree made by debootstrap. For the stages package-check and image-check.
+# Runs commands in a Debian tree made by debootstrap. For the stages package-check and static-check.
 
 readonly TREE_PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
