@@ -1,6 +1,24 @@
-# scripts/package && docker build --file config/Dockerfile --tag warlock:0.5.0 target/debian
+# From a package, as for a release:
+#   scripts/package && docker build --file config/Dockerfile --tag warlock:0.5.0 target/debian
+# From source, as compose.yaml does:
+#   docker build --file config/Dockerfile --build-arg BUILDER=rust:1.95-bookworm --tag warlock .
+#
+# Both ways share the first stage, because Docker without BuildKit also runs stages that are unused.
+ARG BUILDER=debian:bookworm-slim
+FROM $BUILDER AS package
+ARG PROFILE=release
+WORKDIR /context
+COPY . .
+RUN if [ ! -f Cargo.toml ]; then exit; fi; \
+    command -v cargo || { echo "pass --build-arg BUILDER=rust:1.95-bookworm" >&2; exit 1; }; \
+    cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-server \
+    && cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-admin \
+    && scripts/package --no-archive --programs target/bin \
+    && mv target/debian/warlock_*.deb . \
+    && rm -r target
+
 FROM debian:bookworm-slim
-COPY warlock_*.deb /
+COPY --from=package /context/warlock_*.deb /
 # The user gets a fixed id before the package would choose one, because it owns the volumes.
 RUN groupadd --gid 10001 warlock \
     && useradd --uid 10001 --gid 10001 --home-dir /var/lib/warlock --shell /usr/sbin/nologin warlock \
