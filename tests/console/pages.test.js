@@ -172,7 +172,10 @@ test('a user with a prefix is that of warlock-admin user add', async () => {
   const users = cluster.admin(1, 'exec', 'ACL', 'LIST').split('\n');
   // The order of the rules for keys and channels has no effect.
   const [byForm, byTool] = ['by-form', 'by-tool'].map((name) => {
-    const parts = users.find((it) => it.includes(name)).replace(/.*#\w+|\)/g, '').split(' (');
+    const parts = users
+      .find((it) => it.includes(name))
+      .replace(/.*#\w+|\)/g, '')
+      .split(' (');
     return parts.map((it) => [it.match(/[~&]\S+/g).sort(), it.replace(/[~&]\S+ /g, '')]);
   });
   assert.deepEqual(byForm, byTool);
