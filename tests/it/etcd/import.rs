@@ -42,4 +42,7 @@ fn an_import_keeps_revisions_versions_and_leases() {
 
     assert!(refused(node, &["import", &url]).contains("etcd keys"));
     assert!(target.get("\0\u{ff}").is_null());
+    target.put("only here", "");
+    done(node, &["import", &url, "--replace"]);
+    assert!(target.ok("Range", json!({"key": "\0", "range_end": "\0"}))["kvs"] == expected["kvs"]);
 }

@@ -77,7 +77,7 @@ pub(super) async fn run(
         Summary { source: source.members[0].clone(), source_revision, keys, ..Summary::default() };
     let (digest, keys_by_lease, leases) = Default::default();
     let mut job = Job { source, target, progress, summary, digest, keys_by_lease, leases };
-    let leased = match until_stopped(progress, job.copy()).await {
+    let leased = match until_stopped(progress, job.copy(options.replace)).await {
         Ok(leased) => leased,
         // After a timeout the cluster may have executed anything, including END.
         Err(failure) => match job.target.abort() {
@@ -94,7 +94,7 @@ pub(super) async fn run(
     until_stopped(progress, job.verify(leased)).await.map_err(|failure| Failure {
         code: ErrorCode::Unknown,
         message: format!("the keys are imported, but not verified: {}", failure.message),
-        next: "Delete the cluster's etcd keys and leases, and import again.",
+        next: "Import again with --replace.",
     })?;
     Ok(job.summary)
 }
@@ -107,9 +107,14 @@ pub(super) fn unfinished(reason: &str) -> Failure {
 
 impl Job<'_> {
     /// Returns a time before which no lease has begun in the cluster.
-    async fn copy(&mut self) -> Result<Instant, Failure> {
+    async fn copy(&mut self, replaces: bool) -> Result<Instant, Failure> {
         let revision = self.summary.source_revision;
-        self.summary.revision = self.target.begin(revision)?;
+        self.summary.revision = match self.target.begin(revision) {
+            Err(failure) if replaces && !failure.is_denied() => {
+                self.target.clear().and_then(|()| self.target.begin(revision))?
+            }
+            begun => begun?,
+        };
         self.progress.begin(Phase::Copying, self.summary.keys);
         let most = self.target.request_bytes_max().unwrap_or(ETCD_REQUEST_LENGTH);
         let copy_page = |pairs: &[KeyValue]| {
@@ -216,8 +221,7 @@ impl Summary {
         if *changed_in_source > 0 {
             text += &format!(
                 "warning: the source was written to during the import, and the cluster lacks {}\n  \
-                 next: Stop the writers, delete the cluster's etcd keys and leases, and import \
-                 again.\n",
+                 next: Stop the writers, and import again with --replace.\n",
                 counted(*changed_in_source, "change")
             );
         }
@@ -244,7 +248,6 @@ fn refuse_other_flags(options: &Import) -> Result<(), Failure> {
     let flags = [
         (options.follow, "--follow", "Stop the writers, and import without it."),
         (options.users, "--users", "Create the users with ACL SETUSER: etcd reveals no passwords."),
-        (options.replace, "--replace", "Delete the cluster's etcd keys and leases first."),
         (options.verify_only, "--verify-only", "Every import from etcd verifies its copy."),
         (options.scan, "--scan", "Leave it out."),
         (options.shard, "--shard", "Leave it out."),

@@ -32,6 +32,15 @@ impl Target {
         integer(&reply).ok_or_else(|| Failure::unexpected("ETCD.IMPORT"))
     }
 
+    /// Deletes all etcd keys and leases. `BEGIN` refuses if a lease is left.
+    pub(super) fn clear(&mut self) -> Result<(), Failure> {
+        for id in self.lease_ids()? {
+            self.cluster.call(&["ETCD.LEASE", "REVOKE", &id.to_string()].map(str::as_bytes))?;
+        }
+        let everything = ["ETCD.TXN", "DEL", "\0", "TO", "\0"].map(str::as_bytes);
+        accepted(self.cluster.call(&everything)?).map(drop)
+    }
+
     pub(super) fn add_keys(&mut self, pairs: &[KeyValue]) -> Result<(), Failure> {
         let (mut words, mut length) = (Vec::new(), 0);
         for (index, pair) in pairs.iter().enumerate() {
