@@ -41,6 +41,13 @@ fn clock_free_reads_wait_for_the_log_on_every_port() {
     let master = cluster.master();
     command(cluster.node(master), &format!("WARLOCK LOCAL-READS ADD {}", master % 3 + 1));
     command(cluster.node(master), "CONFIG SET clock-free-reads yes");
+    // This node gets the setting from a snapshot.
+    let restarted = cluster.node_mut((master + 1) % 3 + 1);
+    command(restarted, "SET key earlier");
+    command(restarted, "SAVE");
+    restarted.kill();
+    restarted.start();
+    cluster.await_ready();
     for node in &cluster.nodes {
         let (etcd, mut redis) = (Etcd::of(node), node.connect());
         assert_eq!(command(node, "SET key value"), "OK");
@@ -56,8 +63,8 @@ fn clock_free_reads_wait_for_the_log_on_every_port() {
             assert!(node.digest().unwrap().0 >= before + READS, "port {port} of n{}", node.id);
         }
     }
-    cluster.others(master).into_iter().for_each(|other| cluster.node_mut(other).pause());
     let mut client = cluster.node(master).connect();
+    cluster.others(master).into_iter().for_each(|other| cluster.node_mut(other).pause());
     client.ok(&["READONLY", "ANY"]);
     assert_eq!(client.text(&["GET", "key"]), "value");
 }

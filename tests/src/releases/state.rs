@@ -88,7 +88,6 @@ pub struct Kinds {
     has_version_2: bool,
     has_version_3: bool,
     has_version_4: bool,
-    has_version_5: bool,
 }
 
 impl Kinds {
@@ -100,7 +99,6 @@ impl Kinds {
             has_version_2: release.feature_version() >= Some(2),
             has_version_3: release.feature_version() >= Some(3),
             has_version_4: release.feature_version() >= Some(4),
-            has_version_5: release.feature_version() >= Some(5),
         }
     }
 
@@ -177,9 +175,6 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
     }
     if kinds.has_version_4 {
         tenants::fill(node, part, kinds);
-    }
-    if kinds.has_version_5 {
-        client.ok(&["CONFIG", "SET", "clock-free-reads", "yes"]);
     }
 }
 
@@ -296,7 +291,6 @@ pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
         questions.push("WARLOCK QUOTA LIST".to_owned());
         lines.extend(parts.iter().flat_map(|part| tenants::contents(&mut client, part)));
     }
-    questions.extend(kinds.has_version_5.then(|| "CONFIG GET clock-free-reads".to_owned()));
     let sessions = client.ok(&["SESSION.LIST"]);
     questions.extend(elements(&sessions).iter().map(|id| format!("SESSION.INFO {}", text(id))));
     for question in questions {
