@@ -316,7 +316,7 @@ impl Reader {
     /// The version of Redis that clients are told.
     #[must_use]
     pub fn redis_version(&self) -> &'static str {
-        redis_version(self.shared.version())
+        redis_version(self.shared.version(), self.remote().is_some())
     }
 
     /// The first slot that is not applied: 1 on an empty state.

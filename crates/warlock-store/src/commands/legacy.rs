@@ -13,9 +13,10 @@ use warlock_resp::Request;
 use super::spec::CommandSpec;
 use super::step::Function;
 
-/// The version of Redis that clients are told. They choose commands by it.
-pub(crate) fn redis_version(version: Version) -> &'static str {
-    if version.has(Feature::NewerRedis) { "8.4.0" } else { "7.4.0" }
+/// The version of Redis that clients are told. They choose commands by it, and a backing Redis
+/// may lack the newer ones.
+pub(crate) fn redis_version(version: Version, has_backing_redis: bool) -> &'static str {
+    if version.has(Feature::NewerRedis) && !has_backing_redis { "8.4.0" } else { "7.4.0" }
 }
 
 /// How one feature version differs from the next.
@@ -184,7 +185,7 @@ impl Legacy for Version {
         if self.has(Feature::ServerInScripts) {
             let number = if self.has(Feature::NewerRedis) { 0x08_04_00 } else { 0x07_04_00 };
             Dialect {
-                redis_version: redis_version(self),
+                redis_version: redis_version(self, false),
                 redis_version_number: number,
                 has_server: true,
             }
