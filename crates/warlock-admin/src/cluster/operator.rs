@@ -162,6 +162,10 @@ impl Operator {
         let known = &mut self.options.addresses;
         let was_first = known[0] == address;
         known.retain(|other| other != address);
+        // If the master is not at that address, it may be at another one that is known.
+        if was_first && !known.is_empty() {
+            known.rotate_left(1);
+        }
         known.insert(0, address.to_owned());
         // Reconnect even if it was tried first: it may be back.
         self.client = self.client.with_options(self.options.clone());

@@ -31,6 +31,9 @@ const MEETING_MAX: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(200);
 const LOOK_MAX: Duration = Duration::from_secs(2);
 
+/// Refusals that pass once connected nodes have caught up with a restart or a new master.
+const UNSETTLED: [ErrorCode; 2] = [ErrorCode::WouldLoseQuorum, ErrorCode::MasterReaddress];
+
 const WITHOUT_MAJORITY: &str = "Check the address, and `warlock-admin status`. If a majority has \
                                 moved, name all nodes with their new addresses.";
 
@@ -130,7 +133,14 @@ impl Change<'_> {
         let are_connected = missing.is_empty();
         for (&node, peer) in moves.iter().filter(|_| are_connected) {
             if is_strict || self.operator.membership().await?.address(node) != Some(peer) {
-                match self.readdress(node, peer).await {
+                let mut outcome = self.readdress(node, peer).await;
+                while let Some(failure) = outcome.as_ref().err().filter(|_| moves.len() > 1)
+                    && UNSETTLED.contains(&failure.code)
+                {
+                    self.operator.pause(&failure.message).await?;
+                    outcome = self.readdress(node, peer).await;
+                }
+                match outcome {
                     Ok(plan) if is_strict => (object, text) = (json!(plan), plan.to_string()),
                     // It still runs at its old address.
                     Err(failure) if moves.len() > 1 && failure.code == ErrorCode::NotAtAddress => {
