@@ -117,3 +117,6 @@ replies() { # filter of jq that must hold, machine, arguments of warlock-admin..
     output=$(on "$2" warlock-admin --json "${@:3}") || true
     jq --null-input --exit-status "input | $1" <<<"$output" || { echo "$output" && return 1; }
 }
+
+# Shows a command line, and runs it.
+enter() { echo "machine$1# $2" >&2 && on "$1" bash -c "$2"; } # machine, command line

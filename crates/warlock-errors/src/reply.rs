@@ -81,6 +81,7 @@ pub enum Phrase {
     NoCluster,
     ProtectedMode,
     RedisRefuses,
+    Removed,
     SecretReplaced,
     SyntaxError,
     TlsRequired,
@@ -104,6 +105,7 @@ impl Phrase {
             Self::NoCluster => "this node belongs to no cluster yet",
             Self::ProtectedMode => "protected mode",
             Self::RedisRefuses => texts::REDIS_REFUSES,
+            Self::Removed => "was removed from the cluster",
             Self::SecretReplaced => "the cluster's secret was replaced",
             Self::SyntaxError => "ERR syntax error",
             Self::TlsRequired => "TLS is required",
@@ -130,6 +132,7 @@ impl Phrase {
             | Self::Misplaced
             | Self::NoCluster
             | Self::ProtectedMode
+            | Self::Removed
             | Self::SecretReplaced
             | Self::SyntaxError
             | Self::TooManyClients

@@ -144,6 +144,7 @@ async fn serve(
     };
     match &outcome {
         Err(RunError::Restart(reason)) => manager.tell_restarting(reason),
+        Ok(()) if !orderly => manager.tell_removed(),
         Ok(()) | Err(_) => manager.tell_stopping(),
     }
     node.stop(orderly).await;

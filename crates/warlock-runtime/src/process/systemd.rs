@@ -94,6 +94,11 @@ impl Manager {
         self.tell("STOPPING=1\nSTATUS=stopping: clients get their replies, another node leads\n");
     }
 
+    /// The same for a node that has just learned of its removal. `warlock-admin join` reads it.
+    pub fn tell_removed(&self) {
+        self.tell("STOPPING=1\nSTATUS=stopping: this node was removed from the cluster\n");
+    }
+
     /// Reports that the process will execute itself again. For the manager the service stays
     /// active, so the watchdog is given time until the new program feeds it.
     pub fn tell_restarting(&self, reason: &dyn std::fmt::Display) {

@@ -32,12 +32,13 @@ pub(super) async fn join(
     invitation: &Invitation,
 ) -> Result<(), Failure> {
     let Err(failure) = attempt(enrolment, request, invitation).await else { return Ok(()) };
-    let is_in_the_way = failure.next == MOVE_ASIDE || failure.code == ErrorCode::RivalCluster;
+    let is_in_the_way = failure.next == MOVE_ASIDE
+        || matches!(failure.code, ErrorCode::RivalCluster | ErrorCode::NodeRemoved);
     let may_confirm = request.place.yes || enrolment.output.can_ask;
     let own = enrolment.machine.member().filter(|_| is_in_the_way && may_confirm);
     let Some((file, _)) = own else { return Err(failure) };
     let data_dir = &file.settings.data_dir;
-    let why = "It is of another cluster, or a copy. Its node stops, and joins anew.";
+    let why = "It is of a removed node, another cluster or a copy. The machine joins anew.";
     enrolment.confirm_setting_aside(data_dir, why, &request.place)?;
     let activity = enrolment.unit.map(Unit::activity).transpose()?;
     enrolment.unit.map_or(Ok(()), Unit::stop)?;

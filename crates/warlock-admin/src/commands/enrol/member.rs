@@ -110,13 +110,9 @@ pub(super) async fn log_in(file: &Written, root: Option<Credentials>) -> Result<
 fn status_of(unit: Unit, member: &Member) -> Result<String, Failure> {
     match unit.activity()? {
         Activity::Running(status) => Ok(status),
-        Activity::Ended(0, _) => {
-            let message = format!("n{} has left its cluster, or was stopped", member.node);
-            Err(Failure::new(ErrorCode::NodeRemoved, message).advise(REJOIN))
-        }
         Activity::Ended(status, text) => {
-            let message = format!("the node has exited with status {status}: {text}");
-            Err(match status == DaemonExit::Permanent.code() {
+            let message = format!("n{} has exited with status {status}: {text}", member.node);
+            Err(match status == DaemonExit::Permanent.code() || Phrase::Removed.is_in(&text) {
                 true => {
                     unit.disable()?;
                     Failure::new(ErrorCode::NodeRemoved, message).advise(REJOIN)
