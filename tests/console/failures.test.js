@@ -73,6 +73,13 @@ test('a change of the membership on any node shows its dry run, and names its vi
   await confirm(page, 'Remove');
   await sees(page, /Refused: it has changed|Nothing was done/);
   await page.keyboard.press('Escape');
+  // A master says this for a moment after each change.
+  let refusals = 2;
+  await page.route('**/v1/command', (route) =>
+    route.request().postData().includes('DRYRUN') && refusals-- > 0
+      ? route.fulfill({ status: 503, json: { code: 'master-not-ready', detail: 'just elected' } })
+      : route.continue(),
+  );
   await press(page, `Remove: n${third}`);
   await sees(page, '1 failure \u2192 0 failures');
   await confirm(page, 'Remove');

@@ -1,11 +1,29 @@
 // The actions of the page Cluster.
 
-import { command, connection, warlock } from '../lib/api.js';
+import { command, connection, Problem } from '../lib/api.js';
 import { act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { counted } from '../lib/format.js';
 import { facts, notice } from '../lib/parts.js';
 import { otherConsoles } from '../shell.js';
+
+/** How long a master may need after an election or a change, before it takes the next change. */
+const SETTLING_MS = 5000;
+
+/**
+ * Runs a subcommand of WARLOCK. It is repeated while the cluster says that it was not executed yet.
+ * @param {(string | number)[]} words
+ */
+async function operate(...words) {
+  for (const end = Date.now() + SETTLING_MS; ;) {
+    try {
+      return await command('WARLOCK', ...words);
+    } catch (error) {
+      if (!(error instanceof Problem) || error.status !== 503 || Date.now() > end) throw error;
+    }
+    await new Promise((done) => setTimeout(done, 200));
+  }
+}
 
 /** @param {number[]} ids */
 const list = (ids) => ids.map((id) => `n${id}`).join(', ') || 'none';
@@ -31,7 +49,7 @@ export const transfer = (node, status) =>
           ),
       ],
       async run() {
-        await command('WARLOCK', 'TRANSFER', node.id);
+        await operate('TRANSFER', node.id);
         return `n${status.master} has handed over to n${node.id}.`;
       },
     }),
@@ -44,7 +62,8 @@ export const transfer = (node, status) =>
  * @returns {Promise<import('../lib/dialog.js').Plan>}
  */
 async function planChange(verb, node) {
-  const { before, after, quorum_at_risk: isRisky } = await warlock(verb, node.id, 'DRYRUN');
+  const plan = await operate(verb, node.id, 'DRYRUN');
+  const { before, after, quorum_at_risk: isRisky } = JSON.parse(plan);
   const change = (/** @type {(members: any) => string} */ of) =>
     `${of(before)} \u2192 ${of(after)}`;
   return {
@@ -71,7 +90,7 @@ async function planChange(verb, node) {
         notice('info', 'This console stops with it', otherConsoles()),
     ],
     async run() {
-      await command('WARLOCK', verb, node.id, 'VIEW', before.view);
+      await operate(verb, node.id, 'VIEW', before.view);
       return `The voters are now ${list(after.voters)}.`;
     },
   };
