@@ -263,6 +263,25 @@ impl Guard {
         if is_overdue { Err(Error::Lost(Loss::HeldTooLong)) } else { result }
     }
 
+    /// As [`query_once`](Self::query_once), and releases the lock in the same step, which saves a
+    /// round trip.
+    ///
+    /// # Errors
+    /// As for `query_once`. The lock is released all the same, if necessary in the background.
+    pub async fn release_after<T: FromValue>(mut self, command: &Command) -> Result<T, Error> {
+        let ahead = [Command::new("MULTI"), self.guarded(command)?, self.command("LOCK.RELEASE")];
+        let client = &self.request.session.core.application;
+        let replies = client.once_behind(&ahead, &Command::new("EXEC")).await?;
+        let Value::Array(mut replies) = replies else {
+            return Err(Error::Unknown("EXEC has replied with no array".to_owned()));
+        };
+        self.request.is_settled = !matches!(replies.pop(), Some(Value::Error(_)));
+        match replies.pop() {
+            Some(Value::Error(text)) => Err(self.judge(Error::Server(text))),
+            reply => T::from_value(reply.unwrap_or(Value::Null)),
+        }
+    }
+
     /// The fencing token. Hand it to whatever the lock protects.
     #[must_use]
     pub const fn token(&self) -> Token {

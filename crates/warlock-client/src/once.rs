@@ -72,6 +72,15 @@ impl Client {
     /// As for [`call`](Self::call). [`Error::Unknown`] remains for a cluster that does not answer
     /// before the deadline, and for a lost reply that was too large to be kept.
     pub async fn call_once(&self, command: &Command) -> Result<Value, Error> {
+        self.once_behind(&[], command).await
+    }
+
+    /// The same for a command behind others that have no effect without it, such as `EXEC`.
+    pub(crate) async fn once_behind(
+        &self,
+        ahead: &[Command],
+        command: &Command,
+    ) -> Result<Value, Error> {
         let deadline = Instant::now() + self.options().call_timeout;
         let Ok(_turn) = timeout_at(deadline, self.lanes().turns.acquire()).await else {
             return Err(Error::Refused("other calls took all turns until the deadline".to_owned()));
@@ -80,9 +89,11 @@ impl Client {
         loop {
             let Some(mut taken) = self.lane(deadline).await? else {
                 let left = deadline.saturating_duration_since(Instant::now());
-                return self.call_within(command, left).await;
+                let commands = [ahead, std::slice::from_ref(command)].concat();
+                let results = self.pipeline_within(&commands, left).await;
+                return results.into_iter().try_fold(Value::Null, |_, result| result);
             };
-            let Repeated { result, was_unknown, .. } = taken.call(command, deadline).await;
+            let Repeated { result, was_unknown, .. } = taken.call(ahead, command, deadline).await;
             match result {
                 Ok(value) => {
                     taken.give_back();
@@ -164,18 +175,19 @@ impl Lanes {
 }
 
 impl Taken<'_> {
-    async fn call(&mut self, command: &Command, deadline: Instant) -> Repeated {
+    async fn call(&mut self, ahead: &[Command], command: &Command, deadline: Instant) -> Repeated {
         let Lane { session, serial, .. } = self.lane;
         let once = Command::new("SESSION.ONCE").arg(session.to_string()).arg(serial.to_string());
         self.lane.serial += 1;
-        self.client.repeat_until(&once.args(command.words()), deadline).await
+        let commands = Vec::from_iter(ahead.iter().cloned().chain([once.args(command.words())]));
+        self.client.repeat_together(&commands, deadline).await
     }
 
     async fn renew(&mut self, deadline: Instant) -> Result<(), Error> {
         // A kept reply may be that of the first attempt.
         let sent = clock::now();
         let renew = Command::new("SESSION.RENEW").arg(self.lane.session.to_string());
-        self.call(&renew, deadline).await.result?;
+        self.call(&[], &renew, deadline).await.result?;
         self.lane.end = sent + clock::usable(ttl(self.client));
         Ok(())
     }

@@ -193,6 +193,31 @@ def test_a_pipeline_brings_its_scripts_and_refuses_watch(warlock: Warlock, name:
         assert pipeline.execute() == [1, name.encode()]
 
 
+def test_a_pipeline_can_release_its_lock(cluster: Cluster, warlock: Warlock, name: str) -> None:
+    def finish(lock: Any, *words: str) -> Any:
+        return lock.guarded.pipeline().execute_command(*words).execute(release=True)
+
+    with warlock.lock(name) as lock:
+        assert finish(lock, "INCRBY", name, "2") == [2]
+        assert not warlock.lock(name).locked() and not lock.remaining
+        pytest.raises(LockLost, lock.guarded.incr, name)
+    assert not lock.lost.is_set()
+    # The cluster executes the first command and fails it, but refuses the second.
+    for words in (["LPOP", name], ["INCR"]):
+        with pytest.raises(redis.ResponseError), warlock.lock(name, wait=PATIENCE) as lock:
+            finish(lock, *words)
+    with warlock.lock(name, wait=PATIENCE) as lock:
+        cluster.call("LOCK.FORCE", name, "a test")
+        with pytest.raises(LockLost, match="force"):
+            finish(lock, "INCR", name)
+        assert lock.lost.is_set()
+        with contextlib.suppress(LockLost):
+            lock.release()
+    with warlock.lock(name, reentrant=True) as lock:
+        pytest.raises(ValueError, finish, lock, "INCR", name)
+        assert lock.guarded.get(name) == b"2"
+
+
 def test_a_forced_lock_fences_and_raises(cluster: Cluster, warlock: Warlock, name: str) -> None:
     with pytest.raises(LockLost, match="force"), warlock.lock(name) as lock:
         cluster.call("LOCK.FORCE", name, "a test")

@@ -125,6 +125,19 @@ test('a lock has one holder', async () => {
   assert.equal(await first.get('sum'), '10');
 });
 
+test('a last command and the release are one step', async () => {
+  const warlock = await client();
+  const count = (lock) => lock.releaseAfter('INCR', 'last');
+  assert.equal(await warlock.withLock('last', count), 1);
+  const lock = await warlock.lock('last', { wait: 0 });
+  await assert.rejects(lock.releaseAfter('LPOP', 'last'), { code: 'WRONGTYPE' });
+  assert.ok(lock.signal.aborted);
+  const forced = await warlock.lock('last', { wait: 0 });
+  await warlock.command('LOCK.FORCE', 'last', 'a test');
+  await assert.rejects(count(forced), { code: 'FENCED' });
+  assert.equal(await warlock.get('last'), '1');
+});
+
 test('several names are granted together, and a generator is refused', async () => {
   const warlock = await client();
   const lock = await warlock.lock('one', { also: ['two'] });

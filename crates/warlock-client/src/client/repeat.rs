@@ -48,7 +48,15 @@ impl Client {
     }
 
     pub(crate) async fn repeat_until(&self, command: &Command, deadline: Instant) -> Repeated {
-        let commands = std::slice::from_ref(command);
+        self.repeat_together(std::slice::from_ref(command), deadline).await
+    }
+
+    /// The result is the first error, or else the last reply.
+    pub(crate) async fn repeat_together(
+        &self,
+        commands: &[Command],
+        deadline: Instant,
+    ) -> Repeated {
         let repeated = self.repeat_all(commands, Duration::ZERO, deadline).await;
         let only = |replies| {
             let Value::Array(mut replies) = replies else { return replies };

@@ -223,9 +223,12 @@ class Pipeline(BasePipeline, Commands):
     def script_load(self, script: Any) -> Any:
         return self._note_script(script)
 
-    def execute(self, raise_on_error: bool = True) -> list[Any]:
-        """Executes the collected commands, and returns their results."""
-        return run(self._commit(raise_on_error))
+    def execute(self, raise_on_error: bool = True, *, release: bool = False) -> list[Any]:
+        """Executes the collected commands, and returns their results.
+
+        With `release`, the same step releases the lock. The lock also ends if this raises.
+        """
+        return run(self._commit(raise_on_error, release))
 
 
 class Session:

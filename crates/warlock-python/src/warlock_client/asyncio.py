@@ -245,9 +245,12 @@ class Pipeline(BasePipeline, Commands):
     async def script_load(self, script: Any) -> Any:
         return self._note_script(script)
 
-    async def execute(self, raise_on_error: bool = True) -> list[Any]:
-        """Executes the collected commands, and returns their results."""
-        return await self._commit(raise_on_error)
+    async def execute(self, raise_on_error: bool = True, *, release: bool = False) -> list[Any]:
+        """Executes the collected commands, and returns their results.
+
+        With `release`, the same step releases the lock. The lock also ends if this raises.
+        """
+        return await self._commit(raise_on_error, release)
 
 
 class Session:

@@ -30,13 +30,16 @@ export interface LockOptions {
   signal?: AbortSignal;
 }
 
-type Execute = (...words: Word[]) => Promise<Reply>;
+interface Executor {
+  command(...words: Word[]): Promise<Reply>;
+  transaction(commands: Word[][]): Promise<Reply[]>;
+}
 
 /** What locks need of their client. */
 export interface Locker {
   sessions: Sessions;
   events: LockEvents;
-  execute: Execute;
+  executor: Executor;
 }
 
 /**
@@ -47,17 +50,20 @@ export interface Locker {
  * files of that thread. A page that is blocked for too long loses its locks.
  */
 export class Lock {
+  /** Whether `releaseAfter` has found the lock held, and released it. */
+  #isFinished = false;
+
   private constructor(
     readonly name: string,
     /** The fencing token. A later grant has a greater one. */
     readonly token: number,
     private readonly session: Session,
-    private readonly execute: Execute,
+    private readonly executor: Executor,
   ) {}
 
   /** @internal */
   static async acquire(
-    { sessions, events, execute }: Locker,
+    { sessions, events, executor }: Locker,
     name: string,
     { wait = Infinity, ttl, shared, permits, also = [], maxHold = Infinity, signal }: LockOptions,
     candidate?: string,
@@ -81,7 +87,7 @@ export class Lock {
       const token = await waiter.wait().finally(undo);
       session.signal.throwIfAborted();
       session.hold(`${path}?token=${token}`, maxHold);
-      return new Lock(name, token, session, execute);
+      return new Lock(name, token, session, executor);
     } catch (error) {
       if (sessions.isClosed) throw closedError();
       const reason: unknown = session.signal.aborted ? session.signal.reason : error;
@@ -105,7 +111,7 @@ export class Lock {
   guard(...words: Word[]): Promise<Reply> {
     // After the longest hold the cluster would still execute it, until the release.
     if (this.session.isOverdue) return Promise.reject(this.signal.reason as WarlockError);
-    return this.execute('LOCK.GUARD', this.name, this.token, ...words).catch((error: unknown) => {
+    return this.executor.command(...this.#guarded(words)).catch((error: unknown) => {
       const isFenced = error instanceof WarlockError && error.code === 'FENCED';
       // The command itself may have been refused for another token.
       const isLost = isFenced && error.detail.startsWith(`token ${this.token} `);
@@ -114,13 +120,32 @@ export class Lock {
     });
   }
 
-  /** @internal Asks the cluster, because an operator may have forced the lock. */
-  verify(): Promise<boolean> {
-    return this.session.verify();
+  /** As `guard`, and releases the lock in the same step. The lock also ends if this fails. */
+  async releaseAfter(...words: Word[]): Promise<Reply> {
+    if (this.session.isOverdue) throw this.signal.reason;
+    const commands = [this.#guarded(words), ['LOCK.RELEASE', this.name, this.token]];
+    this.session.abort();
+    try {
+      const [reply = null] = await this.executor.transaction(commands);
+      this.#isFinished = true;
+      return reply;
+    } finally {
+      // Nobody needs to wait for this. If it fails, the session expires.
+      this.session.close().catch(() => undefined);
+    }
+  }
+
+  /** @internal Whether it has lasted. Asks the cluster, because an operator may have forced it. */
+  async verify(): Promise<boolean> {
+    return this.#isFinished || this.session.verify();
   }
 
   /** Releases all names of the lock. */
-  release(): Promise<void> {
-    return this.session.close();
+  async release(): Promise<void> {
+    if (!this.#isFinished) await this.session.close();
+  }
+
+  #guarded(words: Word[]): Word[] {
+    return ['LOCK.GUARD', this.name, this.token, ...words.flat()];
   }
 }

@@ -121,9 +121,14 @@ export class Session {
     );
   }
 
+  /** @internal Aborts the signal and stops the renewals, but sends nothing. */
+  abort(): void {
+    this.#end('it was closed');
+  }
+
   /** Ends the session, which deletes its keys and releases its locks. */
   async close(): Promise<void> {
-    this.#end('it was closed');
+    this.abort();
     clearTimeout(this.#timer);
     try {
       await this.owner.http.send({ method: 'DELETE', path: `/v1/sessions/${this.id}` });

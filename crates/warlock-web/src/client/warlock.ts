@@ -87,7 +87,7 @@ export class Warlock {
     this.#locker = {
       sessions: new Sessions(http),
       events: new LockEvents(http, () => this.#prefix),
-      execute: (...words) => this.command(...words),
+      executor: this,
     };
     this.objects = new Objects(http, place, options);
   }

@@ -131,10 +131,17 @@ fn exactly_once_calls_outlast_their_session_and_work_under_a_lock() {
         assert_eq!(client.query_once(&count).await, next());
         let error = client.call_once(&command("LPOP n")).await.unwrap_err();
         assert!(error.to_string().starts_with("WRONGTYPE"), "{error}");
-        let guard = client.session(PATIENCE).await.unwrap().lock("job").wait().await.unwrap();
+        let lock = client.session(PATIENCE).await.unwrap().lock("job");
+        let take = async || lock.try_acquire().await.unwrap().expect("the lock is free");
+        assert_eq!(take().await.release_after(&count).await, next());
+        let error = take().await.release_after::<()>(&command("LPOP n")).await.unwrap_err();
+        assert!(error.to_string().starts_with("WRONGTYPE"), "{error}");
+        let guard = take().await;
         assert_eq!(guard.query_once(&count).await, next());
         client.force("job", "a test").await.unwrap();
-        let lost = guard.query_once::<u64>(&count).await;
-        assert!(matches!(lost, Err(warlock_client::Error::Lost(_))), "{lost:?}");
+        for lost in [guard.query_once::<u64>(&count).await, guard.release_after(&count).await] {
+            assert!(matches!(lost, Err(warlock_client::Error::Lost(_))), "{lost:?}");
+        }
+        assert_eq!(client.query_once(&count).await, next());
     });
 }

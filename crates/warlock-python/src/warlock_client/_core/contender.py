@@ -116,6 +116,26 @@ class Contender:
         if loss and pending is None:
             self.check()
 
+    async def release_after(self, commands: list[Command]) -> list[Any]:
+        """Executes the commands and the release as one transaction, and returns their replies."""
+        self.check()
+        self._finish(None)
+        left_behind: Claim | None = self._claim()
+        release = ("LOCK.RELEASE", self.terms.names[0], self.token)
+        try:
+            call = self.session.lanes.call
+            reply = await call(self.client.runtime, ["MULTI"], *commands, release, ["EXEC"])
+            replies: list[Any] = checked(reply)
+            released = replies.pop()
+            if is_error(released, "FENCED"):
+                self._finish(REVOKED)
+                self.check()
+            if not is_error(released):
+                left_behind = None
+            return replies
+        finally:
+            self._retire(left_behind)
+
     def abandon(self) -> None:
         """Leaves whatever remains to the session's threads."""
         if self._is_entered and not self.session.lease.is_inherited:

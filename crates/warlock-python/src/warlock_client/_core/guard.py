@@ -93,7 +93,12 @@ class BasePipeline(BaseGuarded):
         self._scripts[sha.encode()] = source
         return sha
 
-    async def _commit(self, raise_on_error: bool) -> list[Any]:
+    async def _commit(self, raise_on_error: bool, release: bool) -> list[Any]:
+        if release and self._contender.terms.is_reentrant:
+            raise ValueError("release=True could end an outer entry: use it without reentrant=True")
         calls, self._calls = self._calls, []
-        replies = checked(await self._send(["MULTI"], *map(self._guard, calls), ["EXEC"]))
+        if release:
+            replies = await self._contender.release_after([*map(self._guard, calls)])
+        else:
+            replies = checked(await self._send(["MULTI"], *map(self._guard, calls), ["EXEC"]))
         return self._results(calls, replies, raise_on_error)
