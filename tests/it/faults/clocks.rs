@@ -200,6 +200,26 @@ fn no_node_tells_a_time_to_live_that_has_run_on() {
     assert!(left <= 58_000, "{left} ms are left");
 }
 
+/// The date lags in the same way after a majority was frozen.
+#[test]
+fn a_backup_waits_until_the_date_has_followed_the_clocks() {
+    needs!(WallClock::library());
+    let (mut cluster, clocks) = with_clocks(Cluster::builder());
+    start(&mut cluster);
+    clocks.iter().for_each(|clock| clock.set(7200));
+    let mut client = cluster.node(1).connect();
+    eventually("the node has seen the clocks", || {
+        let status = client.text(&["WARLOCK", "STATUS"]);
+        let is_seen = status.matches("\"clock_ahead_ms\":7").count() >= 2;
+        if is_seen || error(&mut client) > 7000 { Ok(()) } else { Err(status) }
+    });
+    let file = cluster.directory().join("late.backup");
+    let facts = done(cluster.node(1), &["--json", "backup", &file.to_string_lossy()]);
+    let facts: serde_json::Value = serde_json::from_str(&facts).expect("it prints JSON");
+    let date = run_ok("date", &["+%s", "--date", facts["date"].as_str().expect("it has a date")]);
+    assert!(date.trim().parse::<i64>().expect("a number") > today() + 7000, "{facts}");
+}
+
 fn await_time_left(client: &mut Client, ms: i64) {
     eventually("time passes", || {
         let left = client.text(&["PTTL", "lock"]);

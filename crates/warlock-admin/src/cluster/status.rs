@@ -127,6 +127,13 @@ impl Status {
         if self.view == 0 { &[] } else { &self.nodes }
     }
 
+    /// Whether the master is about to move the date forward, to the clocks of most voters.
+    pub(crate) fn has_late_date(&self) -> bool {
+        let voters = Vec::from_iter(self.nodes.iter().filter(|it| it.role != Role::Observer));
+        let ahead = voters.iter().filter(|it| it.clock_ahead_ms >= Some(1000));
+        self.master.is_some() && ahead.count() > voters.len() / 2
+    }
+
     /// The client addresses of the healthy followers, the most advanced first.
     pub(crate) fn followers(&self) -> Vec<String> {
         let follows = |node: &&Node| node.is_healthy() && Some(node.id) != self.master;

@@ -3,10 +3,10 @@
 use std::env;
 use std::fs::File;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Error, Options};
 use warlock_errors::ErrorCode;
 use warlock_node::VerifiedBackup;
@@ -25,6 +25,9 @@ use crate::output::failure::Failure;
 
 /// How long a node may take to reply while the source is being chosen, on a LAN.
 const REQUEST_MAX: Duration = Duration::from_secs(2);
+
+/// Three times as long as a master takes to correct the date.
+const DATE_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// One run of `backup` or `export`.
 struct Job<'a> {
@@ -55,8 +58,7 @@ impl Job<'_> {
     async fn run(mut self, asked: &Client) -> Result<Done, Failure> {
         asked.reach(REQUEST_MAX).await?;
         let patience = Distance::of(asked).extend(REQUEST_MAX);
-        let status: Status =
-            parse(&asked.call_within(&warlock("STATUS"), patience).await?, "STATUS")?;
+        let status = self.await_date(asked, patience).await?;
         let patience = Distance::through(asked, &status).extend(REQUEST_MAX);
         let (options, mut addresses) = (asked.options(), status.followers());
         // The node that replied may be cut off from the other nodes of `--addr`.
@@ -93,6 +95,21 @@ impl Job<'_> {
             (Some(failure), _) => Err(failure),
             (None, Some(client)) => self.copy_from(client, false).await,
             (None, None) => self.copy_from(asked.clone(), false).await,
+        }
+    }
+
+    /// Returns the status once the cluster's date has caught up with the wall clocks, as it must
+    /// after a freeze. A restore would count the difference against every time to live.
+    async fn await_date(&self, asked: &Client, patience: Duration) -> Result<Status, Failure> {
+        let began = Instant::now();
+        loop {
+            let reply = asked.call_within(&warlock("STATUS"), patience).await?;
+            let status: Status = parse(&reply, "STATUS")?;
+            if !status.has_late_date() || began.elapsed() > DATE_WAIT_MAX {
+                return Ok(status);
+            }
+            self.output.progress("waiting until the cluster's time has caught up with the clocks");
+            sleep(Duration::from_millis(500)).await;
         }
     }
 
