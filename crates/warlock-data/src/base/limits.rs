@@ -453,10 +453,10 @@ pub const SNAPSHOT_STEP_LENGTH: usize = 128 * 1024;
 
 /// The average keys per segment from which a table may grow. With [`SEGMENT_KEYS_FULL`] it bounds a
 /// step of a listing or snapshot.
-pub const SEGMENT_KEYS: usize = 750;
+pub const SEGMENT_KEYS: usize = 375;
 
-/// The keys that fill a segment: seven eighths of 1,024 buckets.
-pub const SEGMENT_KEYS_FULL: usize = 896;
+/// The keys that fill a segment: seven eighths of 512 buckets.
+pub const SEGMENT_KEYS_FULL: usize = 448;
 
 /// Commands that a backing Redis is sent at once, and the bytes of their words after which there is
 /// no further one.

@@ -36,7 +36,7 @@ impl Storage for Memory {
 
 #[derive(Debug, Default)]
 pub struct Segments {
-    /// They cover equal ranges of hashes; none while there is no key. Up to a million keys in all
+    /// They cover equal ranges of hashes; none while there is no key. Up to 400,000 keys in all
     /// shards there is one, and that is here: one place less to wait for.
     segments: SmallVec<[Segment; 1]>,
     keys: usize,
