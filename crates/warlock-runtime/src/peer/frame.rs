@@ -8,8 +8,6 @@
 //! packets, so heartbeats would pass while no value ever does. A lost filler blocks the heartbeats
 //! behind it, which reveals the broken link.
 
-use std::sync::LazyLock;
-
 use bytes::{Buf, Bytes, BytesMut};
 use warlock_paxos::{DecodeError, MESSAGE_LENGTH_MAX, Message, decode, encode_around};
 
@@ -23,7 +21,7 @@ const USUAL_LENGTH: usize = 512;
 /// Set in the length of a filler.
 const FILLER: u32 = 1 << 31;
 
-/// Length of a filler, in bytes: more than the longest packets of usual networks, which take 9000.
+/// The longest filler, in bytes: more than the longest packets of usual networks, which take 9000.
 const FILLER_LENGTH: u32 = 16 * 1024;
 
 /// Why a connection cannot go on.
@@ -93,14 +91,12 @@ pub(super) fn version(frame: &[u8]) -> u8 {
     frame.get(HEAD_LENGTH).copied().unwrap_or(0)
 }
 
-/// A frame that says nothing, and shows that long packets get through.
-pub(crate) fn filler() -> Frame {
-    static FRAME: LazyLock<Bytes> = LazyLock::new(|| {
-        let mut bytes = vec![0; HEAD_LENGTH + FILLER_LENGTH as usize];
-        fill_head(&mut bytes, FILLER | FILLER_LENGTH, &[]);
-        bytes.into()
-    });
-    FRAME.clone().into()
+/// A frame that says nothing, and shows that packets of this length get through.
+pub(crate) fn filler(packet_length: u32) -> Frame {
+    let length = packet_length.clamp(1, FILLER_LENGTH);
+    let mut bytes = vec![0; HEAD_LENGTH + length as usize];
+    fill_head(&mut bytes, FILLER | length, &[]);
+    Bytes::from(bytes).into()
 }
 
 /// Fills the space in front of a payload, which goes on in `rest`.

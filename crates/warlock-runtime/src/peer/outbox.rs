@@ -192,12 +192,13 @@ impl Outbox {
         }
         state.asked.push_back((round, now));
         let is_due = state.filler.is_none_or(|last| now.duration_since(last) >= FILLER_PAUSE);
+        let due_on = state.socket.as_ref().filter(|_| is_due).and_then(Weak::upgrade);
         if is_due {
             state.filler = Some(now);
         }
         drop(state);
-        if is_due {
-            self.push(frame::filler());
+        if let Some(socket) = due_on {
+            self.push(frame::filler(socket.packet_length()));
         }
         self.push(frame);
     }

@@ -258,7 +258,7 @@ async fn answered_heartbeats_measure_the_round_trip() {
     let rtt = one.metrics.peer(node(2)).rtt_seconds.clone();
     assert_eq!(rtt.get(), 0.0);
     let link = one.transport.link(node(2));
-    link.main.outbox.ask(7, frame::filler());
+    link.main.outbox.ask(7, frame::filler(1500));
     assert_eq!(link.main.outbox.answered(6), None);
     assert_eq!(rtt.get(), 0.0, "the answer to another round says nothing");
     let ack = |round| {

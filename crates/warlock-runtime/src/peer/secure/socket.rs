@@ -5,6 +5,7 @@ use std::io::{self, IoSlice, Read as _, Write as _};
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
+use rustix::net::sockopt;
 use rustls::Connection;
 use tokio::io::{AsyncReadExt as _, Interest};
 use tokio::net::TcpStream;
@@ -29,6 +30,12 @@ impl Outgoing {
 
     pub(in crate::peer) const fn socket(&self) -> &TcpStream {
         &self.socket
+    }
+
+    /// The longest packet that the system would send to the peer, or more if it does not say.
+    pub(in crate::peer) fn packet_length(&self) -> u32 {
+        let length = sockopt::ip_mtu(&self.socket).or_else(|_| sockopt::ipv6_mtu(&self.socket));
+        length.unwrap_or(u32::MAX)
     }
 
     /// Removes from `slices` what it can write at once, or fails with `WouldBlock` if that is none.
