@@ -18,6 +18,9 @@ pub(super) const FAREWELL: Span = Span::from_millis(5000);
 /// look costs two system calls, and the next finds less.
 pub(super) const GATHERINGS_MAX: usize = 16;
 
+/// Finished connections that a worker closes in one turn. Each takes the kernel some microseconds.
+pub(super) const CLOSES_PER_TURN: usize = 128;
+
 /// How long a worker spends on TLS handshakes in one turn. It completes the step that it has begun.
 pub(super) const HANDSHAKES_PER_TURN: Span = Span::from_millis(1);
 

@@ -21,6 +21,8 @@ pub(super) enum Work {
     Push,
     /// Go on with a TLS handshake, after everything else of this turn.
     Handshake,
+    /// Close in a later turn, because this one has closed its share.
+    Close,
 }
 
 /// A table of sockets. A socket keeps its place, which is also its `mio` token.
@@ -29,14 +31,14 @@ pub(super) struct Sockets {
     entries: Vec<Option<Box<Entry>>>,
     free: Vec<usize>,
     /// The places that are listed for each kind of [`Work`], in order.
-    lists: [Vec<usize>; 4],
+    lists: [Vec<usize>; 5],
     /// The bytes that all sockets held when each was last counted.
     memory: usize,
 }
 
 struct Entry {
     socket: Socket,
-    is_listed: [bool; 4],
+    is_listed: [bool; 5],
     memory: usize,
 }
 
@@ -50,7 +52,7 @@ impl Sockets {
 
     /// Puts a socket into the [vacancy](Self::vacancy).
     pub(super) fn insert(&mut self, socket: Socket) {
-        let entry = Some(Box::new(Entry { socket, is_listed: [false; 4], memory: 0 }));
+        let entry = Some(Box::new(Entry { socket, is_listed: [false; 5], memory: 0 }));
         match self.free.pop() {
             Some(place) => self.entries[place] = entry,
             None => self.entries.push(entry),

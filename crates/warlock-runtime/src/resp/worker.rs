@@ -24,7 +24,7 @@ use warlock_wal::AnchoredPath;
 
 use super::answers::{AnswerQueue, Arrival};
 use super::gathering::Gathering;
-use super::limits::{GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
+use super::limits::{CLOSES_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
 use super::socket::{Served, Socket};
 use super::sockets::{Sockets, Work};
 use super::stream::Stream;
@@ -62,6 +62,8 @@ pub(super) struct Worker {
     next_sweep: Option<Instant>,
     /// The host or the accepting thread woke the worker while it gathered.
     woken: bool,
+    /// Finished connections that this turn may still close.
+    closes_left: usize,
     polling: Polling,
     gathering: Gathering,
 }
@@ -98,6 +100,7 @@ impl Worker {
             spans: RequestSpans::default(),
             next_sweep: None,
             woken: false,
+            closes_left: 0,
         })
     }
 
@@ -115,6 +118,7 @@ impl Worker {
             // Whatever it was woken for is looked at now.
             self.woken = false;
             self.turn.begin();
+            self.resume_closing();
             self.take_answers();
             let has_ordered = self.turn.has_new_orders();
             self.follow_orders();
@@ -208,7 +212,7 @@ impl Worker {
     /// How long the thread may sleep; `None` until something happens.
     fn patience(&self) -> Option<Duration> {
         let is_listed = |work| !self.sockets.listed(work).is_empty();
-        let has_work = is_listed(Work::Serve) || is_listed(Work::Handshake);
+        let has_work = [Work::Serve, Work::Handshake, Work::Close].into_iter().any(is_listed);
         if self.woken || has_work {
             return Some(Duration::ZERO);
         }
@@ -376,6 +380,17 @@ impl Worker {
         });
     }
 
+    /// Flushes the next of the finished connections again, which closes them. Thousands that end
+    /// together then delay no renewal.
+    fn resume_closing(&mut self) {
+        self.closes_left = CLOSES_PER_TURN;
+        self.work_off(Work::Close, |worker, place| {
+            worker.sockets.start(Work::Close, place);
+            let has_room = worker.sockets.listed(Work::Flush).len() < CLOSES_PER_TURN;
+            worker.sockets.list(if has_room { Work::Flush } else { Work::Close }, place);
+        });
+    }
+
     /// Closes killed connections, and lets the others continue after a pause.
     fn follow_orders(&mut self) {
         if !self.turn.follow_orders() {
@@ -460,6 +475,10 @@ impl Worker {
         }
         let (is_done, was_leaving) = (socket.connection.is_done(&self.turn), socket.is_leaving());
         if is_done && !socket.lingers(self.turn.now) {
+            let Some(left) = self.closes_left.checked_sub(1) else {
+                return self.sockets.list(Work::Close, place);
+            };
+            self.closes_left = left;
             return self.close(place, None);
         }
         if let Some(job) = socket.connection.take_job() {
