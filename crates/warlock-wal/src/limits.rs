@@ -20,9 +20,9 @@ pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 /// The shortest segment in bytes: its header, a frame, a seal and the header again, a page each.
 pub const SEGMENT_BYTES_MIN: u64 = 4 * PAGE_BYTES;
 
-/// Bytes of zeros written ahead of the frames at once, but at most a quarter of a segment. More
-/// makes one sync longer, less makes more syncs longer. With 8 KiB frames, one in 32 carries them.
-pub const PREPARE_BYTES: u64 = 256 * 1024;
+/// Bytes of zeros written ahead of the frames at once. More would delay the next frame, and less
+/// would make more syncs wait for the file system's own records.
+pub const PREPARE_BYTES: u64 = 64 * 1024;
 
 /// No zeros are written ahead of frames that average this many bytes.
 pub const LONG_FRAME_BYTES: u64 = 32 * 1024;

@@ -1,9 +1,11 @@
 //! Detects and supplies zero bytes, which is what unwritten space reads as.
 
-use crate::limits::PAGE;
+use crate::limits::{PAGE, PREPARE_BYTES};
 
 /// As many zeros as are needed at once.
 pub(crate) static ZEROS: [u8; 16 * PAGE] = [0; 16 * PAGE];
+
+const _: () = assert!(PREPARE_BYTES <= 16 * PAGE as u64);
 
 /// Whether all `bytes` are zero. A comparison of memory is many times faster than a look at each.
 pub(crate) fn is_zero(bytes: &[u8]) -> bool {

@@ -115,12 +115,11 @@ impl PendingFrame {
         }
     }
 
-    /// Fills in the header, and calls `write` with the whole frame followed by `zeros` zeros.
+    /// Fills in the header, and calls `write` with the whole frame.
     pub(crate) fn write<T>(
         &mut self,
         header: &[u8; MARK_LENGTH],
         footer: &[u8; MARK_LENGTH],
-        mut zeros: u64,
         write: impl FnOnce(&mut [IoSlice<'_>]) -> T,
     ) -> T {
         self.head[..MARK_LENGTH].copy_from_slice(header);
@@ -129,11 +128,6 @@ impl PendingFrame {
         parts.extend(self.bodies.iter().map(|body| IoSlice::new(body)));
         parts.push(IoSlice::new(self.padding()));
         parts.push(IoSlice::new(footer));
-        while zeros > 0 {
-            let length = zeros.min(ZEROS.len() as u64);
-            parts.push(IoSlice::new(&ZEROS[..usize::try_from(length).unwrap_or(ZEROS.len())]));
-            zeros -= length;
-        }
         write(&mut parts)
     }
 
@@ -251,7 +245,7 @@ mod tests {
             let mark = frame.mark(1, Summary::EMPTY);
             let (header, footer) = mark.encode_ends(1, PAGE_BYTES);
             let mut written = Vec::new();
-            frame.write(&header, &footer, 0, |parts| {
+            frame.write(&header, &footer, |parts| {
                 parts.iter().for_each(|it| written.put_slice(it));
             });
             assert_eq!(mark.zero_sectors, zero_sectors(&written), "{length} times {byte}");

@@ -1,10 +1,11 @@
 //! Appends to the log, syncs it, and truncates it.
 
 use std::collections::VecDeque;
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 
 use warlock_paxos::{Ballot, Durable, Record, Slot, mutant};
 
+use crate::disk::zeros::ZEROS;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::membership::StoredMembership;
@@ -238,8 +239,16 @@ impl<D: Disk> Wal<D> {
     }
 
     /// Marks the last frame as synced, without another sync, to tell damage from a torn write.
+    /// Prepares space for the next frames, while the replies are on their way.
     pub fn note_synced(&mut self) -> Result<(), WalError> {
-        self.guarded(|wal| Ok(wal.note_frame()?))
+        self.guarded(|wal| {
+            let is_new = wal.unnoted.is_some();
+            wal.note_frame()?;
+            if is_new {
+                wal.write_zeros()?;
+            }
+            Ok(())
+        })
     }
 
     /// Takes note that a durable snapshot covers every slot below `slot`: records for them count no
@@ -367,13 +376,12 @@ impl<D: Disk> Wal<D> {
             self.rotate(mark.length)?;
         }
         let end = self.active.position + mark.length;
-        let zeros = self.prepared.zeros_behind(mark.length, end, self.active.length);
+        self.prepared.note_frame(mark.length);
+        let write = self.page_write();
         let Active { file, name, salt, position, .. } = &self.active;
         let (header, footer) = mark.encode_ends(*salt, *position);
-        // A seal after each direct write would have to read its page from the disk.
-        let write = if self.seals_late { DiskFile::write_pages_at } else { DiskFile::write_at };
         self.gathered
-            .write(&header, &footer, zeros, |parts| write(file, parts, *position))
+            .write(&header, &footer, |parts| write(file, parts, *position))
             .doing("write", name)?;
         let synced = match mutant!(LogNotSynced) {
             false => file.sync_data(),
@@ -397,6 +405,18 @@ impl<D: Disk> Wal<D> {
         self.gathered.clear();
         self.is_dirty = false;
         Ok(())
+    }
+
+    /// A seal after each direct write would have to read its page from the disk.
+    fn page_write(&self) -> fn(&D::File, &mut [IoSlice<'_>], u64) -> io::Result<()> {
+        if self.seals_late { DiskFile::write_pages_at } else { DiskFile::write_at }
+    }
+
+    fn write_zeros(&mut self) -> Result<(), IoError> {
+        let Active { file, name, position, length, .. } = &self.active;
+        let Some(due) = self.prepared.take_due(*position, *length) else { return Ok(()) };
+        let zeros = &ZEROS[..usize::try_from(due.end - due.start).expect("at most PREPARE_BYTES")];
+        self.page_write()(file, &mut [IoSlice::new(zeros)], due.start).doing("write", name)
     }
 
     fn note_frame(&mut self) -> Result<(), IoError> {
