@@ -80,8 +80,10 @@ fn a_group_costs_one_write_and_one_sync_and_an_empty_one_nothing() {
         wal.append(&accept(slot, 1, 500));
     }
     assert_eq!(disk.steps(), before, "appending does no I/O");
-    wal.sync().unwrap();
-    assert_eq!(disk.steps() - before, 4, "write, sync; and seal and note, which are not synced");
+    wal.commit().unwrap();
+    assert_eq!(disk.steps() - before, 2, "replies wait for a write and a sync");
+    wal.note_synced().unwrap();
+    assert_eq!(disk.steps() - before, 5, "the seal, the note and the first zeros are not synced");
     assert_eq!(wal.stats().syncs, 1);
     assert_eq!(wal.stats().records, 20);
 }
