@@ -14,13 +14,13 @@ PORTS = {"client": 16379, "peer": 17379, "http": 19379, "gateway": 18379, "etcd"
 
 class Network:
     def __init__(self, prefix: str) -> None:
-        self.prefix = prefix
+        self.prefix, self.ports = prefix, PORTS
 
     def host(self, machine: int) -> str:
         return f"{self.prefix}.{machine}"
 
     def address(self, machine: int, listener: str = "client") -> str:
-        return f"{self.host(machine)}:{PORTS[listener]}"
+        return f"{self.host(machine)}:{self.ports[listener]}"
 
     def addresses(self, listener: str = "client") -> list[str]:
         return [self.address(it, listener) for it in MACHINES]

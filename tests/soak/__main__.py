@@ -11,7 +11,7 @@ from harness.processes import run
 
 from . import page
 from .alerts import OF_ONE_EVENT, Prometheus, wait_until_off
-from .cluster import CLUSTER, OLD, USUAL_MASTER, admin, found
+from .cluster import CLUSTER, OLD, USUAL_MASTER, found, restore
 from .etcd_clients import Kubernetes, Patroni
 from .events import Events
 from .options import Options, parse
@@ -21,14 +21,14 @@ from .redis_clients import TARGET, Cache, Counters, Histories, Jobs
 
 SAMPLE_S, CALM_S = 5, 20
 PASSED = "OK: nothing found"
+PROMETHEUS = Prometheus()
 
 
 def set_up(programs: list[Program]) -> None:
-    print("founding and securing a cluster of the last release")
+    print("founding a cluster of the last release")
     found()
     for program in programs:
         program.user.create()
-    admin("secure enforce")
     for program in programs:
         print(f"starting {program.user.name}")
         program.start()
@@ -36,23 +36,46 @@ def set_up(programs: list[Program]) -> None:
 
 def conduct(recorder: Recorder, options: Options) -> None:
     events = Events(recorder.programs, options.seed)
-    for event in events.schedule(lambda: recorder.now() > options.minutes * 60):
+    for step in events.schedule(lambda: recorder.now() > options.minutes * 60):
         time.sleep(CALM_S)
-        name, began = event.__name__.replace("_", " "), recorder.now()
-        print(recorder.line(name))
-        event()
+        names, began = [it.__name__.replace("_", " ") for it in step], recorder.now()
+        print(recorder.line(" + ".join(names)))
+        for thread in [in_background(it) for it in step]:
+            thread.join()
+        if FAILURES:
+            return
         CLUSTER.wait_until_healthy()
         CLUSTER.make_master(USUAL_MASTER)
         wait_until_off(OF_ONE_EVENT)
-        recorder.events.append((began, recorder.now(), name))
+        recorder.events += [(began, recorder.now(), it) for it in names]
     print(recorder.line("last checks"))
     # While the programs still work, because their load could be the cause of an alert.
     wait_until_off()
-    recorder.working.clear()
-    for program in recorder.programs:
+    finish(recorder)
+    recorder.check_growth()
+    print(recorder.line("restore"))
+    resume_after_restore(recorder)
+    finish(recorder)
+
+
+def finish(recorder: Recorder) -> None:
+    programs, recorder.working = recorder.working, []
+    for program in programs:
         program.finish()
     CLUSTER.wait_until_healthy()
-    recorder.check_growth()
+
+
+def resume_after_restore(recorder: Recorder) -> None:
+    """Each program compares what it finds with what was acknowledged to it before."""
+    with PROMETHEUS.without_majority():
+        restore()
+    programs = [it for it in recorder.programs if it.can_resume]
+    for program in programs:
+        program.start()
+    time.sleep(CALM_S)
+    for program in programs:
+        recorder.wait_for_progress(program)
+    recorder.working = programs
 
 
 def watch(recorder: Recorder, options: Options) -> str:
@@ -71,17 +94,26 @@ def watch(recorder: Recorder, options: Options) -> str:
     return f"FOUND: {FAILURES[0]}" if FAILURES else PASSED
 
 
+def reap_orphans() -> None:
+    """Returns in a child. Patroni would wait for ever for a stopped server that nobody reaps."""
+    if child := os.fork():
+        # The first process of a namespace ignores signals without a handler.
+        signal.signal(signal.SIGTERM, lambda *_: os.kill(child, signal.SIGTERM))
+        while (ended := os.wait())[0] != child:
+            pass
+        sys.exit(os.waitstatus_to_exitcode(ended[1]))
+
+
 def main() -> int:
     options = parse()
+    reap_orphans()
     folder = (options.folder or TARGET / "soak" / time.strftime("%Y%m%d-%H%M%S")).resolve()
     folder.mkdir(parents=True)
     os.chdir(folder)
     print(f"logs and data are in {folder}")
-    # The first process of a namespace ignores signals without a handler.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    prometheus = Prometheus()
     programs = [Cache(), Counters("python"), Counters("node"), Jobs(), Histories()]
-    programs += [Patroni(), Kubernetes(), prometheus]
+    programs += [Patroni(), Kubernetes(), PROMETHEUS]
     try:
         set_up(programs)
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 Nothing was tried yet.
@@ -91,7 +123,7 @@ def main() -> int:
     verdict = watch(recorder, options)
     old, new = (run(it, "--version").strip() for it in (OLD, WARLOCKD))
     setup = f"From {old} to {new}, seed {options.seed}, {len(recorder.events)} events."
-    Path("index.html").write_text(page.render(recorder, prometheus.fired, verdict, setup))
+    Path("index.html").write_text(page.render(recorder, PROMETHEUS.fired, verdict, setup))
     print(f"{recorder.line('end')}\n\n{verdict}\n\nthe plots are in {folder}/index.html")
     return {PASSED: 0, "interrupted": 3}.get(verdict, 1)
 

@@ -3,6 +3,8 @@
 import json
 import re
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -28,6 +30,7 @@ OF_ONE_EVENT = {
     "WarlockNoFailureToSpare",
     "WarlockNodeNotScraped",
 }
+NO_MASTER = "WarlockNoMaster"
 # These count over several events, and must end after the last one.
 OF_MANY_EVENTS = {"WarlockFrequentFailovers", "WarlockUnknownOutcomes"}
 # The disk of the machine is shared with whatever else runs there.
@@ -74,9 +77,12 @@ def data_without_cache() -> dict[int, float]:
 
 class Prometheus(Program):
     user, unit = User("prometheus", "--prefix prometheus: --read-only"), "looks at all nodes"
+    # It keeps running.
+    can_resume = False
 
     def __init__(self) -> None:
         self.looks = 0
+        self.expected = OF_ONE_EVENT | OF_MANY_EVENTS | OF_THE_MACHINE
         # The times at which each alert was seen firing.
         self.fired: dict[str, list[float]] = {}
 
@@ -104,12 +110,20 @@ class Prometheus(Program):
     def progress(self) -> int:
         for name in alert_names('last_over_time(ALERTS{alertstate="firing"}[10s])'):
             self.fired.setdefault(name, []).append(time.monotonic())
-            assert name in OF_ONE_EVENT | OF_MANY_EVENTS | OF_THE_MACHINE, f"the alert {name} fires"
+            assert name in self.expected, f"the alert {name} fires"
         self.looks += self.sees_all_nodes()
         return self.looks
 
     def reload(self) -> None:
         replace_file("prometheus.password", self.user.password)
 
+    @contextmanager
+    def without_majority(self) -> Iterator[None]:
+        self.expected.add(NO_MASTER)
+        yield
+        wait_for(lambda: NO_MASTER not in alert_names("last_over_time(ALERTS[15s])"))
+        self.expected.remove(NO_MASTER)
+
     def finish(self) -> None:
+        assert NO_MASTER in self.fired, "no alert has reported the loss of the majority"
         assert "WarlockMemberDown" in self.fired, "no alert has reported the long outage of a node"

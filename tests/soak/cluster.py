@@ -1,44 +1,118 @@
 """The nodes, and the commands of docs/operating that their administrator runs."""
 
+import json
 import os
+import re
 import shutil
 from pathlib import Path
+from typing import Any
 
+from harness import ADMIN, WARLOCKD
 from harness.network import MACHINES, Switched
 from harness.nodes import Nodes
+from harness.processes import run, start, stop
+from harness.waiting import wait_for
 
 OLD = Path(os.environ["OLD_WARLOCKD"])
 NETWORK = Switched()
+# Those that `init` chooses.
+NETWORK.ports = {"client": 6379, "peer": 7379, "http": 9379, "gateway": 8379, "etcd": 2379}
 # Only one machine restarts after the upgrade, so that a leak has time to show on the others.
 USUAL_MASTER, USUAL_FOLLOWER, RESTARTED = MACHINES
 # A small log takes as many snapshots in an hour as the default does in weeks.
-SETTINGS = {"wal.segment_bytes": 2 << 20, "wal.snapshot_after_bytes": 8 << 20}
-CLUSTER = Nodes(NETWORK, SETTINGS)
-admin = CLUSTER.admin
+SMALL_LOG = "\n[wal]\nsegment_bytes = 2097152\nsnapshot_after_bytes = 8388608\n"
+SMALL_CACHE = "cache_max = 16777216"
 
 
-def replace_file(name: str, text: str) -> None:
+def replace_file(name: Path | str, text: str) -> None:
     """A program that reads the file meanwhile gets all of one version."""
     Path(f"{name}.new").write_text(text)
     os.replace(f"{name}.new", name)
 
 
+def settings_file(machine: int) -> Path:
+    return Path(f"m{machine}/etc/warlock/warlock.toml")
+
+
+class Machines(Nodes):
+    """Nodes from `init` and `join`, without systemd. The directory m1 stands in for / on m1."""
+
+    def __init__(self) -> None:
+        super().__init__(NETWORK, {})
+        self.program = OLD
+
+    def start(self, machine: int, *_: Path | str) -> None:
+        ip, *enter = NETWORK.enter(machine)
+        start(f"m{machine}", ip, "", *enter, self.program, f"--config={settings_file(machine)}")
+
+    def admin(self, arguments: str, machine: int = USUAL_MASTER) -> str:
+        """Runs the command as root of a machine."""
+        ip, *enter = NETWORK.enter(machine)
+        stand_in = f"_WARLOCK_MACHINE={Path.cwd()}/m{machine}"
+        tool = f"env {stand_in} {self.program.with_name(ADMIN.name)} --timeout=1m"
+        return run(ip, f"{' '.join(enter)} {tool} {arguments}")
+
+    def enrol(self, machine: int, command: str, backend: str) -> Any:
+        """Runs `init` or `join`, edits the settings, and starts the node."""
+        outcome = json.loads(self.admin(f"--json {command}", machine))
+        self.settings[machine]["node_id"] = outcome["node"]
+        text = settings_file(machine).read_text()
+        if SMALL_LOG not in text:
+            text = text.replace("[backend]", f"[backend]\n{SMALL_CACHE}") + SMALL_LOG
+        replace_file(settings_file(machine), re.sub("kind = .*", f'kind = "{backend}"', text))
+        self.start(machine)
+        wait_for(lambda: self.admin("wait-ready", machine) is not None)
+        return outcome
+
+    def found(self, init_flags: str = "", join_flags: str = "") -> None:
+        """The usual follower has the disk backend."""
+        outcome = self.enrol(USUAL_MASTER, f"init --etcd --gateway {init_flags}", "memory")
+        # Without systemd, a restore has no running node that could make a token.
+        token = outcome.get("token") or json.loads(self.admin("--json init"))["token"]
+        self.enrol(USUAL_FOLLOWER, f"join {token} {join_flags}", "disk")
+        self.enrol(RESTARTED, f"join {token} {join_flags}", "memory")
+        self.wait_until_healthy()
+
+
+CLUSTER = Machines()
+admin = CLUSTER.admin
+
+
+def insist(arguments: str) -> str:
+    """Repeats a command that a fault has interrupted, as its error message tells the operator."""
+    [output] = wait_for(lambda: [admin(arguments)])
+    return output
+
+
 def found() -> None:
-    """Three nodes of the last release with TLS, which are open until `secure enforce`."""
+    """Three nodes of the last release."""
     NETWORK.build()
-    CLUSTER.start_all(OLD)
-    CLUSTER.secure_init()
+    for machine in MACHINES:
+        settings_file(machine).parent.mkdir(parents=True)
+    CLUSTER.found()
+    replace_file("ca.pem", admin("cert ca"))
     admin("exec CONFIG SET tls-auth-clients-user CN")
 
 
-def join_again(machine: int) -> None:
+def upgrade() -> None:
+    CLUSTER.program = WARLOCKD
+    for machine in MACHINES:
+        CLUSTER.wait_until_healthy()
+        stop(f"m{machine}")
+        CLUSTER.start(machine)
+    CLUSTER.wait_until_healthy()
+    admin("upgrade finish")
+
+
+def join_again(machine: int, backend: str) -> None:
     """Replaces the node of a machine that has lost its data."""
-    settings = CLUSTER.settings[machine]
-    admin(f"remove n{settings['node_id']}")
-    shutil.rmtree(f"m{machine}")
-    Path("token").write_text(admin("token create --ttl 1h"))
-    settings.pop("cluster.initial_members", None)
-    settings["node_id"] = max(it["node_id"] for it in CLUSTER.settings.values()) + 1
-    settings |= {"cluster.start": "join", "cluster.token_file": "token"}
-    settings["cluster.join"] = NETWORK.address(USUAL_MASTER, "peer")
-    CLUSTER.start(machine)
+    admin(f"remove n{CLUSTER.settings[machine]['node_id']}")
+    shutil.rmtree(f"m{machine}/var")
+    CLUSTER.enrol(machine, f"join {json.loads(admin('--json token create'))['token']}", backend)
+
+
+def restore() -> None:
+    """Replaces the cluster by one from its backup. No client gets a new password or CA."""
+    admin("backup last.backup")
+    stop(*(f"m{it}" for it in MACHINES))
+    CLUSTER.found("--restore last.backup --yes", "--yes")

@@ -1,15 +1,18 @@
 """The programs that use the etcd API."""
 
 import json
+import re
 import signal
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http.client import HTTPException
 from pathlib import Path
 
 from etcd import kubernetes
 from etcd.kubernetes import MAPS
 from etcd.patroni import roles, sql, start_patroni
-from harness.processes import PROCESSES, crash
+from harness.processes import PROCESSES, crash, stop
 from harness.waiting import wait_for
 
 from .cluster import NETWORK, replace_file
@@ -17,29 +20,45 @@ from .program import Program, in_background
 from .users import User
 
 HOSTS = NETWORK.addresses("etcd")
+CHANGE_OF_ROLE = "(?i)demot|promoted self"
+
+
+def count_in_logs(pattern: str) -> int:
+    return sum(len(re.findall(pattern, Path(f"pg{it}.log").read_text())) for it in (1, 2))
 
 
 class Patroni(Program):
-    """A primary and a replica. No event takes the majority away, so no demotion has a cause."""
+    """A primary and a replica. Only the loss of the majority is a cause for a demotion."""
 
     user, unit = User("patroni", "--prefix /service/shop/ --etcd"), "renewals of the leader key"
+
+    def __init__(self) -> None:
+        self.primary, self.replica = 1, 2
+        self.orders = 0
+        # How often the roles have changed for a reason, or None while they may change.
+        self.changes: int | None = None
 
     def login(self) -> dict[str, object]:
         tls = {"hosts": HOSTS, "protocol": "https", "cacert": "ca.pem"}
         return {**tls, "username": self.user.name, "password": self.user.password}
 
     def start(self) -> None:
-        start_patroni(1, self.login())
-        wait_for(lambda: sql(1, "create table orders ()"))
-        start_patroni(2, self.login())
-        wait_for(lambda: roles() == ["Leader", "Replica"])
-        self.started = sql(1, "select pg_postmaster_start_time()")
+        start_patroni(self.primary, self.login())
+        wait_for(lambda: sql(self.primary, "create table if not exists orders ()"))
+        start_patroni(self.replica, self.login())
+        self.settle()
+
+    def settle(self) -> None:
+        wait_for(lambda: sorted(roles()) == ["Leader", "Replica"])
+        self.primary, self.replica = (1, 2) if roles()[0] == "Leader" else (2, 1)
+        wait_for(lambda: sql(self.primary, "select pg_is_in_recovery()") == "f")
+        self.started = sql(self.primary, "select pg_postmaster_start_time()")
+        self.changes = count_in_logs(CHANGE_OF_ROLE)
 
     def progress(self) -> int:
-        primary, replica = Path("pg1.log").read_text(), Path("pg2.log").read_text()
-        assert "demot" not in primary.lower(), "Patroni has demoted the primary; see pg1.log"
-        assert "promoted self" not in replica, "Patroni has promoted the replica; see pg2.log"
-        return primary.count("the leader with the lock")
+        is_steady = self.changes in (count_in_logs(CHANGE_OF_ROLE), None)
+        assert is_steady, "Patroni has demoted or promoted a server; see pg1.log and pg2.log"
+        return count_in_logs("the leader with the lock")
 
     def reload(self) -> None:
         for name in ("pg1", "pg2"):
@@ -50,11 +69,23 @@ class Patroni(Program):
         renewals = self.progress()
         wait_for(lambda: self.progress() > renewals + 1)
 
+    @contextmanager
+    def without_majority(self) -> Iterator[None]:
+        before, self.changes = self.changes, None
+        yield
+        assert count_in_logs(CHANGE_OF_ROLE) != before, "the primary has outlived its lease"
+        self.settle()
+
     def finish(self) -> None:
-        assert sql(1, "select pg_postmaster_start_time()") == self.started, "PostgreSQL restarted"
-        sql(1, "insert into orders default values")
-        wait_for(lambda: sql(2, "select count(*) from orders") == "1")
-        assert roles() == ["Leader", "Replica"], "Patroni lists other roles"
+        started = sql(self.primary, "select pg_postmaster_start_time()")
+        assert started == self.started, "PostgreSQL has restarted"
+        sql(self.primary, "insert into orders default values")
+        self.orders += 1
+        wait_for(lambda: sql(self.replica, "select count(*) from orders") == str(self.orders))
+        assert sorted(roles()) == ["Leader", "Replica"], "Patroni lists other roles"
+        self.changes = None
+        stop(f"pg{self.replica}")
+        stop(f"pg{self.primary}")
 
 
 class Kubernetes(Program):
@@ -70,6 +101,7 @@ class Kubernetes(Program):
         kubernetes.make_certificates()
         self.start_apiserver()
         kubernetes.create("counter", 0)
+        self.is_over = False
         self.client = in_background(self.count)
 
     def start_apiserver(self) -> None:
@@ -115,6 +147,7 @@ class Kubernetes(Program):
         self.is_over = True
         self.client.join()
         self.wait_for_cache()
+        crash("apiserver")
 
     def wait_for_cache(self) -> None:
         """The server fills it by a watch."""

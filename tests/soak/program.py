@@ -3,7 +3,8 @@
 import threading
 import traceback
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from .users import User
 
@@ -34,6 +35,8 @@ class Program(ABC):
     user: User
     # What `progress` counts.
     unit: str
+    # Whether it can check the data of an earlier start.
+    can_resume = True
 
     @abstractmethod
     def start(self) -> None: ...
@@ -45,6 +48,11 @@ class Program(ABC):
     @abstractmethod
     def reload(self) -> None:
         """Makes the program use its new password or certificates."""
+
+    @contextmanager
+    def without_majority(self) -> Iterator[None]:
+        """Surrounds a time in which the cluster does not serve. Most programs only wait."""
+        yield
 
     @abstractmethod
     def finish(self) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.network import MACHINES
 from harness.processes import PROCESSES
+from harness.waiting import wait_for
 
 from .alerts import data_without_cache
 from .cluster import USUAL_FOLLOWER, USUAL_MASTER
@@ -59,6 +60,11 @@ class Recorder:
             is_stalled = program in self.working and self.now() - since > STALL_S
             assert not is_stalled, f"{program.user.name} has done nothing for {STALL_S} s"
 
+    def wait_for_progress(self, program: Program) -> None:
+        series = self.progress[program.user.name]
+        _, done = series[-1]
+        wait_for(lambda: series[-1][1] > done)
+
     def check_growth(self) -> None:
         """Judges the time from the end of the upgrade to the end of the last event."""
         upgraded, end = self.events[0][1], self.events[-1][1]
@@ -80,4 +86,4 @@ class Recorder:
         work = "  ".join(f"{name} {latest(it)}" for name, it in self.progress.items())
         memory = latest(self.resources["memory, MiB"][f"m{USUAL_MASTER}"])
         minutes, seconds = divmod(int(self.now()), 60)
-        return f"{minutes:3}:{seconds:02}  {activity:16}  {memory:>4} MiB  {work}"
+        return f"{minutes:3}:{seconds:02}  {activity:31}  {memory:>4} MiB  {work}"

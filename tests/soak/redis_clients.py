@@ -4,10 +4,12 @@ import os
 import re
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
-from harness.processes import PROCESSES, start, stop
+from harness.processes import PROCESSES, crash, start, stop
+from harness.waiting import LONG_PATIENCE
 
 from .cluster import NETWORK, admin
 from .ledgers import Ledger, Record, check_counter, open_jobs
@@ -54,6 +56,17 @@ class Counters(Program):
     def reload(self) -> None:
         """Both clients read their credentials file again by themselves."""
 
+    @contextmanager
+    def without_majority(self) -> Iterator[None]:
+        """Each process must end with an error of its client, because its own lock is lost."""
+        processes = {it: PROCESSES.pop(it) for it in self.names}
+        yield
+        for name, process in processes.items():
+            assert process.wait(LONG_PATIENCE) == 1, f"{name} has not noticed the outage"
+            error = re.search("warlock_client.errors|WarlockError", Path(f"{name}.log").read_text())
+            assert error, f"{name} has ended for another reason; see {name}.log"
+        self.start()
+
     def finish(self) -> None:
         # The counter stands still only when the processes of both languages have stopped.
         for name in [it for it in PROCESSES if re.fullmatch(r"(python|node)\d", it)]:
@@ -96,6 +109,7 @@ class Jobs(Program):
         # `progress` ends the run if a job does not come.
         while open_jobs(Ledger("jobs.jsonl").read()):
             time.sleep(1)
+        stop(*self.ROLES[1:])
 
 
 class Cache(Program):
@@ -120,6 +134,7 @@ class Cache(Program):
     def finish(self) -> None:
         assert re.search("evicted_keys:[1-9]", admin("exec INFO stats")), "nothing was evicted"
         assert any(it["hits"] for it in self.ledger.records[-60:]), "the cache has no hits"
+        crash("cache")
 
 
 class Histories(Program):
@@ -127,6 +142,7 @@ class Histories(Program):
 
     prefixes = " ".join(f"--prefix {it}" for it in ("g", "Hg", "Lg", "Tg", "fields", "scores"))
     user, unit = User("chaos", prefixes, has_certificate=True), "checked operations"
+    can_resume = False
 
     def start(self) -> None:
         flags = f"--witness {NODES} --ca ca.pem --identity chaos.pem --clients 4 --rate 200"

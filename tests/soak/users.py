@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from .cluster import admin, replace_file
+from .cluster import admin, insist, replace_file
 
 
 @dataclass
@@ -26,18 +26,17 @@ class User:
         admin(f"user add {self.name} {self.rights} --out {self.file}")
         self.renew_certificates()
 
-    def add_password(self) -> str:
-        """Returns the old one, which still logs in."""
-        old, new = self.password, admin("exec ACL GENPASS").strip()
-        admin(f"exec ACL SETUSER {self.name} >{new}")
-        replace_file(self.file, Path(self.file).read_text().replace(old, new))
-        return old
+    def add_password(self) -> None:
+        """The old one still logs in."""
+        new = insist("exec ACL GENPASS").strip()
+        insist(f"exec ACL SETUSER {self.name} >{new}")
+        replace_file(self.file, Path(self.file).read_text().replace(self.password, new))
 
-    def remove_password(self, password: str) -> None:
-        admin(f"exec ACL SETUSER {self.name} <{password}")
+    def remove_old_password(self) -> None:
+        insist(f"exec ACL SETUSER {self.name} resetpass >{self.password}")
 
     def renew_certificates(self) -> None:
         login, _ = Path(self.file).read_text().split("[ca]")
         replace_file(self.file, f"{login}[ca]\n{Path('ca.pem').read_text()}")
         if self.has_certificate:
-            replace_file(f"{self.name}.pem", admin(f"cert issue {self.name}"))
+            replace_file(f"{self.name}.pem", insist(f"cert issue {self.name}"))

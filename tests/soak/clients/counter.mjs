@@ -23,7 +23,8 @@ let isStopping = false;
 process.on('SIGTERM', () => (isStopping = true));
 const warlock = await connect(gateways.split(','), { credentials: 'node.credentials' });
 const own = await warlock.lock(`count:${name}`, options);
-for (let rounds = 1; !isStopping; rounds++) {
+const earlier = Number(await own.guard('GET', `count:${name}:rounds`));
+for (let rounds = earlier + 1; !isStopping; rounds++) {
   await warlock.withLock('count:lock', increment, options);
   assert.equal(await own.guard('INCR', `count:${name}:rounds`), rounds);
   await sleep(300);

@@ -1,7 +1,7 @@
 """Counts under a lock, and notes each step as ledgers.py describes.
 
-It holds a second lock all the time. The cluster always has a majority, so a lost lock or any other
-error ends the program. Usage: counter.py NAME ADDRESSES
+It holds a second lock all the time. A lost lock or any other error ends the program.
+Usage: counter.py NAME ADDRESSES
 """
 
 import json
@@ -35,7 +35,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     warlock = Warlock(ADDRESSES, credentials="python.credentials")
     with warlock, warlock.lock(f"count:{NAME}") as own:
-        rounds = 0
+        rounds = int(own.guarded.get(f"count:{NAME}:rounds") or 0)
         while not stopping.is_set():
             increment(warlock)
             rounds += 1
