@@ -206,13 +206,12 @@ def test_a_pipeline_can_release_its_lock(cluster: Cluster, warlock: Warlock, nam
     for words in (["LPOP", name], ["INCR"]):
         with pytest.raises(redis.ResponseError), warlock.lock(name, wait=PATIENCE) as lock:
             finish(lock, *words)
-    with warlock.lock(name, wait=PATIENCE) as lock:
+        assert not warlock.lock(name).locked()
+    with pytest.raises(LockLost, match="force"), warlock.lock(name) as lock:
         cluster.call("LOCK.FORCE", name, "a test")
         with pytest.raises(LockLost, match="force"):
             finish(lock, "INCR", name)
         assert lock.lost.is_set()
-        with contextlib.suppress(LockLost):
-            lock.release()
     with warlock.lock(name, reentrant=True) as lock:
         pytest.raises(ValueError, finish, lock, "INCR", name)
         assert lock.guarded.get(name) == b"2"

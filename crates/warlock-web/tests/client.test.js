@@ -135,7 +135,9 @@ test('a last command and the release are one step', async () => {
   const forced = await warlock.lock('last', { wait: 0 });
   await warlock.command('LOCK.FORCE', 'last', 'a test');
   await assert.rejects(count(forced), { code: 'FENCED' });
-  assert.equal(await warlock.get('last'), '1');
+  await warlock.withLock('last', (it) => it.releaseAfter('LPOP', 'last').catch(() => 'handled'));
+  await warlock.withLock('last', (it) => void count(it));
+  assert.equal(await warlock.get('last'), '2');
 });
 
 test('several names are granted together, and a generator is refused', async () => {

@@ -248,7 +248,7 @@ class Pipeline(BasePipeline, Commands):
     async def execute(self, raise_on_error: bool = True, *, release: bool = False) -> list[Any]:
         """Executes the collected commands, and returns their results.
 
-        With `release`, the same step releases the lock. The lock also ends if this raises.
+        With `release`, the same step releases the lock, even if the cluster fails a command.
         """
         return await self._commit(raise_on_error, release)
 

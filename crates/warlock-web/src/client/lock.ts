@@ -50,8 +50,8 @@ export interface Locker {
  * files of that thread. A page that is blocked for too long loses its locks.
  */
 export class Lock {
-  /** Whether `releaseAfter` has found the lock held, and released it. */
-  #isFinished = false;
+  /** Whether the first `releaseAfter` has found the lock held, and released it. */
+  #hasFinished: Promise<boolean> | undefined;
 
   private constructor(
     readonly name: string,
@@ -112,37 +112,40 @@ export class Lock {
     // After the longest hold the cluster would still execute it, until the release.
     if (this.session.isOverdue) return Promise.reject(this.signal.reason as WarlockError);
     return this.executor.command(...this.#guarded(words)).catch((error: unknown) => {
-      const isFenced = error instanceof WarlockError && error.code === 'FENCED';
-      // The command itself may have been refused for another token.
-      const isLost = isFenced && error.detail.startsWith(`token ${this.token} `);
-      if (isLost) this.release().catch(() => undefined);
+      if (this.#isLoss(error)) this.release().catch(() => undefined);
       throw error;
     });
   }
 
-  /** As `guard`, and releases the lock in the same step. The lock also ends if this fails. */
+  /** As `guard`, and releases the lock in the same step, even if the command fails. */
   async releaseAfter(...words: Word[]): Promise<Reply> {
     if (this.session.isOverdue) throw this.signal.reason;
     const commands = [this.#guarded(words), ['LOCK.RELEASE', this.name, this.token]];
     this.session.abort();
-    try {
-      const [reply = null] = await this.executor.transaction(commands);
-      this.#isFinished = true;
-      return reply;
-    } finally {
-      // Nobody needs to wait for this. If it fails, the session expires.
-      this.session.close().catch(() => undefined);
-    }
+    const replies = this.executor.transaction(commands);
+    this.#hasFinished ??= replies.then(
+      () => true,
+      (it: unknown) => it instanceof WarlockError && it.outcome === 'executed' && !this.#isLoss(it),
+    );
+    // Nobody needs to wait for this. If it fails, the session expires.
+    this.#hasFinished.then(() => this.session.close()).catch(() => undefined);
+    return (await replies)[0] ?? null;
   }
 
   /** @internal Whether it has lasted. Asks the cluster, because an operator may have forced it. */
-  async verify(): Promise<boolean> {
-    return this.#isFinished || this.session.verify();
+  verify(): Promise<boolean> {
+    return this.#hasFinished ?? this.session.verify();
   }
 
   /** Releases all names of the lock. */
   async release(): Promise<void> {
-    if (!this.#isFinished) await this.session.close();
+    if (!this.#hasFinished || !(await this.#hasFinished)) await this.session.close();
+  }
+
+  /** A command itself may be refused for another token. */
+  #isLoss(error: unknown): boolean {
+    const isFenced = error instanceof WarlockError && error.code === 'FENCED';
+    return isFenced && error.detail.startsWith(`token ${this.token} `);
   }
 
   #guarded(words: Word[]): Word[] {

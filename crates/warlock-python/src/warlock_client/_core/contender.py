@@ -87,6 +87,8 @@ class Contender:
         self._must_warn = is_own_rival and terms.wait > 0
         self._is_entered = False
         self._final_loss: str | None = None
+        # `release_after` has found a loss, which the end of the block reports too.
+        self._owes_loss = False
 
     async def acquire(self) -> None:
         deadline = now() + self.terms.wait
@@ -103,6 +105,9 @@ class Contender:
 
     async def release(self, pending: BaseException | None, *, is_broken_off: bool) -> None:
         """Raises `LockLost` if the lock has not lasted, unless that would hide `pending`."""
+        if self._owes_loss and pending is None:
+            self._owes_loss = False
+            self.check()
         if self.is_released or self.session.lease.is_inherited:
             return
         loss = self.loss()
@@ -120,21 +125,24 @@ class Contender:
         """Executes the commands and the release as one transaction, and returns their replies."""
         self.check()
         self._finish(None)
-        left_behind: Claim | None = self._claim()
         release = ("LOCK.RELEASE", self.terms.names[0], self.token)
         try:
             call = self.session.lanes.call
             reply = await call(self.client.runtime, ["MULTI"], *commands, release, ["EXEC"])
             replies: list[Any] = checked(reply)
-            released = replies.pop()
-            if is_error(released, "FENCED"):
+            if is_error(released := replies.pop(), "FENCED"):
                 self._finish(REVOKED)
+                self._owes_loss = True
                 self.check()
             if not is_error(released):
-                left_behind = None
+                self._retire(None)
             return replies
+        except RedisError:
+            with suppress(RedisError):
+                await self._give_up(is_hurried=True)
+            raise
         finally:
-            self._retire(left_behind)
+            self.abandon()
 
     def abandon(self) -> None:
         """Leaves whatever remains to the session's threads."""

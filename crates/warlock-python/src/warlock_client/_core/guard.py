@@ -95,7 +95,7 @@ class BasePipeline(BaseGuarded):
 
     async def _commit(self, raise_on_error: bool, release: bool) -> list[Any]:
         if release and self._contender.terms.is_reentrant:
-            raise ValueError("release=True could end an outer entry: use it without reentrant=True")
+            raise ValueError("a reentrant lock takes no release=True: an outer block may need it")
         calls, self._calls = self._calls, []
         if release:
             replies = await self._contender.release_after([*map(self._guard, calls)])
