@@ -31,7 +31,7 @@ const MEETING_MAX: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(200);
 const LOOK_MAX: Duration = Duration::from_secs(2);
 
-/// Refusals that pass once connected nodes have caught up with a restart or a new master.
+/// Refusals that pass once the nodes have caught up with a restart or a new master.
 const UNSETTLED: [ErrorCode; 2] = [ErrorCode::WouldLoseQuorum, ErrorCode::MasterReaddress];
 
 const WITHOUT_MAJORITY: &str = "Check the address, and `warlock-admin status`. If a majority has \
@@ -111,6 +111,13 @@ fn has_restarted(status: &Status, node: u16, host: &str, began: Instant) -> bool
     shown.is_some_and(|it| host_of(it) == host) || began.elapsed() > MEETING_MAX
 }
 
+/// Whether a node still gives clients the host that it has left. Its machine has not run the
+/// command yet, so it cannot reach the other moved nodes.
+fn lags_behind(node: &Node, moved_to: &str) -> bool {
+    let [client, peer] = [&node.addr, &node.peer].map(|it| it.as_deref().map(host_of));
+    client.is_some_and(|it| Some(it) == peer && it != host_of(moved_to))
+}
+
 async fn look(arguments: &Arguments, address: &str) -> Result<Status, Failure> {
     let options = Options { call_timeout: LOOK_MAX, ..Options::new([address]) };
     describe(&Client::with_login(options, login(arguments)?), "STATUS").await
@@ -130,20 +137,22 @@ impl Change<'_> {
         let mut missing = self.await_nodes(moves).await?;
         missing.retain(|_| moves.len() > 1);
         let (mut object, mut text) = (json!({ "recorded": !dry_run }), String::new());
-        let are_connected = missing.is_empty();
+        let (are_connected, began) = (missing.is_empty(), Instant::now());
+        let may_pass = |code| code == ErrorCode::NotAtAddress || UNSETTLED.contains(&code);
         for (&node, peer) in moves.iter().filter(|_| are_connected) {
             if is_strict || self.operator.membership().await?.address(node) != Some(peer) {
                 let mut outcome = self.readdress(node, peer).await;
                 while let Some(failure) = outcome.as_ref().err().filter(|_| moves.len() > 1)
                     && UNSETTLED.contains(&failure.code)
+                    && began.elapsed() < MEETING_MAX
                 {
                     self.operator.pause(&failure.message).await?;
                     outcome = self.readdress(node, peer).await;
                 }
                 match outcome {
                     Ok(plan) if is_strict => (object, text) = (json!(plan), plan.to_string()),
-                    // It still runs at its old address.
-                    Err(failure) if moves.len() > 1 && failure.code == ErrorCode::NotAtAddress => {
+                    // A node still runs with the old addresses.
+                    Err(failure) if moves.len() > 1 && may_pass(failure.code) => {
                         missing.push(node);
                         continue;
                     }
@@ -166,12 +175,14 @@ impl Change<'_> {
     }
 
     /// Waits until the node of this machine has a master and sees the moved nodes. Returns those
-    /// that it does not see.
+    /// that it does not see at their new addresses.
     async fn await_nodes(&self, moves: &BTreeMap<u16, String>) -> Result<Vec<u16>, Failure> {
         let began = Instant::now();
         loop {
             let status = self.operator.status().await?;
-            let is_missing = |id: &u16| status.node(*id).is_some_and(Node::is_down);
+            let is_missing = |id: &u16| {
+                status.node(*id).is_some_and(|it| it.is_down() || lags_behind(it, &moves[id]))
+            };
             let missing = Vec::from_iter(moves.keys().copied().filter(is_missing));
             let is_whole = missing.is_empty() && status.master.is_some();
             if is_whole || moves.len() == 1 || began.elapsed() > MEETING_MAX {
