@@ -415,7 +415,7 @@ impl<D: Disk> Wal<D> {
     fn write_zeros(&mut self) -> Result<(), IoError> {
         let Active { file, name, position, length, .. } = &self.active;
         let Some(due) = self.prepared.take_due(*position, *length) else { return Ok(()) };
-        let zeros = &ZEROS[..usize::try_from(due.end - due.start).expect("at most PREPARE_BYTES")];
+        let zeros = &ZEROS[..usize::try_from(due.end - due.start).unwrap_or(ZEROS.len())];
         self.page_write()(file, &mut [IoSlice::new(zeros)], due.start).doing("write", name)
     }
 
