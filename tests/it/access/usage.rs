@@ -124,8 +124,11 @@ fn scripts_are_paced_once_another_user_is_active_on_any_node() {
     let mut reports = login(cluster.node(1), "reports");
     let mut run_scripts = |count: usize| {
         reports.ok(&["SET", "n", "0"]);
-        let script = "for i = 1, 100000 do end return redis.call('INCR', 'n')";
-        let scripts = vec![["EVAL", script, "0"].map(String::from).to_vec(); count];
+        // A script that has not been measured counts as costly, however fast the machine is.
+        let script =
+            |it| format!("for i = {count}, 100000 + {it} do end return redis.call('INCR', 'n')");
+        let call = |it| vec!["EVAL".to_owned(), script(it), "0".to_owned()];
+        let scripts = Vec::from_iter((0..count).map(call));
         let replies = reports.pipeline(&scripts).unwrap();
         assert!(replies.iter().map(text).eq((1..=count).map(|it| it.to_string())));
         find(&usage(&mut admin)["users"], "user", "reports")["paced"].as_u64().unwrap()
@@ -134,8 +137,7 @@ fn scripts_are_paced_once_another_user_is_active_on_any_node() {
     let mut billing = [2, 3].map(|id| login(cluster.node(id), "billing"));
     billing[0].ok(&["LOCK.ACQUIRE", "run", "web", "PX", "600000"]);
     login(cluster.node(1), "billing").ok(&["EXISTS", "n"]);
-    // How many of them make 20 ms depends on the build.
-    assert!([8, 64, 512].into_iter().any(|count| run_scripts(count) > 0));
+    assert!(run_scripts(8) > 0);
 
     await_figure(&mut admin, "billing", "connections", 0);
     let all: Json = serde_json::from_str(&done(cluster.node(2), &["usage", "--json"])).unwrap();

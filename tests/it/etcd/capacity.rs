@@ -21,11 +21,18 @@ fn memory_is_freed_without_an_operator_and_no_key_is_evicted() {
     assert_eq!(error, "11 etcdserver: mvcc: required revision has been compacted");
 
     let fill = |it: usize| client.call("Put", json!({"key": format!("fill/{it}"), "value": value}));
-    let refusals = Vec::from_iter((0..70).filter_map(|it| fill(it).err()));
-    assert!(refusals.len() >= 15 && refusals.iter().all(|it| it == NO_SPACE), "{refusals:?}");
+    // Fifty values exceed the limit. Refusals begin when the nodes have told each other so.
+    let mut stored = (0..50).filter(|it| fill(*it).is_ok()).count();
+    let mut further = (50..).map(fill);
+    eventually("a write is refused", || {
+        let refusal = further.next().unwrap().err();
+        stored += usize::from(refusal.is_none());
+        refusal.ok_or_else(|| "it was stored".to_owned())
+    });
+    further.take(15).for_each(|it| assert_eq!(it.unwrap_err(), NO_SPACE));
     assert_eq!(client.ok("LeaseKeepAlive", json!({"ID": lease}))["TTL"], 3600);
     let deletion = client.ok("DeleteRange", json!({"key": "fill/", "range_end": "fill0"}));
-    assert_eq!(deletion["deleted"], 70 - refusals.len());
+    assert_eq!(deletion["deleted"], stored);
     (0..20).for_each(|it| drop(eventually("writes resume", || fill(it))));
 
     command(node, "CONFIG SET maxmemory-policy allkeys-lru");

@@ -104,5 +104,7 @@ fn a_cache_whose_value_sizes_change_stays_within_its_machine() {
     assert!(largest < MACHINE, "the node took {largest} bytes");
     node.await_log("near the memory limit of its machine");
     eventually("the cache takes writes", || client.fate(&["SET", "page", "new"]).done());
-    assert!(node.metric("warlock_used_bytes").unwrap() >= (MACHINE / 8) as f64);
+    // The limit falls to a quarter at most, and eviction ends within one value of it.
+    let used = node.metric("warlock_used_bytes").unwrap();
+    assert!(used >= (MACHINE / 8 - 6000) as f64, "the cache has kept {used} bytes");
 }

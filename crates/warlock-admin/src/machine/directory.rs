@@ -48,7 +48,7 @@ impl Content {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::Nothing),
             names => names.map_err(|it| unusable(&it))?,
         };
-        let Some(identity) = Identity::load(disk).map_err(|it| unusable(&it))? else {
+        let Some(identity) = Identity::read(disk).map_err(|it| unusable(&it))? else {
             let other =
                 names.into_iter().find(|it| !NO_DATA.contains(&it.as_str()) && !is_set_aside(it));
             return Ok(other.map_or(Self::Nothing, Self::Other));

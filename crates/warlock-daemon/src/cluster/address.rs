@@ -58,7 +58,7 @@ pub(crate) fn follow_if_stale(settings: &mut Settings, file: Option<&Path>) {
 
 fn recorded(settings: &Settings) -> Option<(NodeId, String)> {
     let path = Some(&settings.data_dir).filter(|_| settings.peer.is_enrolled)?;
-    let node = Identity::load(ReadOnlyDisk(path.clone())).ok()??.node();
+    let node = Identity::read(ReadOnlyDisk(path.clone())).ok()??.node();
     Some((node, recorded_addresses(path).remove(&node)?))
 }
 

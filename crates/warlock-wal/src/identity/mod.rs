@@ -109,7 +109,7 @@ pub struct Notes {
 }
 
 impl<D: Disk> Identity<D> {
-    /// Reads the identity; `None` if the directory is new. One that has only a log is damaged.
+    /// [Reads](Self::read) the identity for the process that has locked the directory.
     pub fn load(disk: D) -> Result<Option<Self>, IdentityError> {
         let found = Self::read(disk)?;
         if let Some(identity) = &found {
@@ -120,7 +120,9 @@ impl<D: Disk> Identity<D> {
         Ok(found)
     }
 
-    fn read(disk: D) -> Result<Option<Self>, IdentityError> {
+    /// Reads the identity; `None` if the directory is new. One that has only a log is damaged. A
+    /// running node may replace the file meanwhile.
+    pub fn read(disk: D) -> Result<Option<Self>, IdentityError> {
         let file = match disk.open(IDENTITY_FILE) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let names = disk.list().doing("list", ".")?;

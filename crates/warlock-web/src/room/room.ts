@@ -15,6 +15,9 @@ import { statusOf, type Status } from './status.js';
 /** How long the farewell gets to leave, before the links are closed. */
 const FAREWELL_MS = 200;
 
+/** How long it gets in a page that closes, which cannot wait for a timer. */
+const HIDING_MS = 50;
+
 /** How long a gateway may be silent before the next one is asked too. */
 const HEDGE_MS = 1000;
 
@@ -319,7 +322,12 @@ export class Room {
         );
   }
 
-  readonly #hide = () => void this.close();
+  /** Another thread sends the farewell, and the process may end as soon as this handler returns. */
+  readonly #hide = () => {
+    void this.close();
+    const until = performance.now() + HIDING_MS;
+    while (performance.now() < until);
+  };
 
   async #end(error: WarlockError): Promise<void> {
     if (this.#status.error) return;
