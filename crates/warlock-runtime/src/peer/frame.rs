@@ -93,10 +93,11 @@ pub(super) fn version(frame: &[u8]) -> u8 {
 
 /// A frame that says nothing, and shows that packets of this length get through.
 pub(crate) fn filler(packet_length: u32) -> Frame {
-    let length = packet_length.clamp(1, FILLER_LENGTH);
-    let mut bytes = vec![0; HEAD_LENGTH + length as usize];
-    fill_head(&mut bytes, FILLER | length, &[]);
-    Bytes::from(bytes).into()
+    static ZEROS: [u8; FILLER_LENGTH as usize] = [0; _];
+    let (length, mut head) = (packet_length.clamp(1, FILLER_LENGTH), vec![0; HEAD_LENGTH]);
+    let rest = [Bytes::from_static(&ZEROS[..length as usize]), Bytes::new()];
+    fill_head(&mut head, FILLER | length, &rest);
+    Frame { first: head.into(), rest: Some(Box::new(rest)) }
 }
 
 /// Fills the space in front of a payload, which goes on in `rest`.
