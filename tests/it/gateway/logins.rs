@@ -39,15 +39,6 @@ fn put(http: &mut Http) -> u16 {
     http.request("PUT", KEY, &[], b"v").status
 }
 
-/// Until a starting node has heard the cluster's date, it answers 503 to a token that it rejects.
-fn await_date(node: &Node, token: &str) {
-    let unknown = format!("{}00000000", &token[..token.len() - 8]);
-    eventually("the node knows the date", || match put(&mut bearer(node, &unknown)) {
-        401 => Ok(()),
-        status => Err(status.to_string()),
-    });
-}
-
 #[test]
 fn a_password_and_its_tokens_stop_working_with_the_user() {
     let mut cluster = Cluster::builder().with_gateway().start();
@@ -61,7 +52,6 @@ fn a_password_and_its_tokens_stop_working_with_the_user() {
     refusal.assert_problem(401, "WRONGPASS");
     assert!(refusal.header("www-authenticate").unwrap().starts_with("Basic "));
     app(node).get("/v1/keys/other").assert_problem(403, "NOPERM");
-    await_date(node, &token(&mut app(node), ""));
 
     for change in ["SETUSER app resetpass >other", "SETUSER app off", "DELUSER app"] {
         let mut basic = app(node);
@@ -100,7 +90,6 @@ fn tokens_and_tickets_work_and_end_on_every_node() {
     let [kept, ended] = [(); 2].map(|()| token(&mut app(cluster.node(1)), ""));
     let mut holders = [1, 2, 3].map(|id| bearer(cluster.node(id), &ended));
     assert_eq!(holders.each_mut().map(put), [204; 3]);
-    cluster.nodes.iter().for_each(|node| await_date(node, &kept));
     let [used, unused] = [(); 2].map(|()| ticket(&mut holders[1]));
     assert_eq!([3, 3, 1].map(|id| redeem(cluster.node(id), &used)), [200, 401, 401]);
     holders[2].request("DELETE", "/v1/login", &[], b"").assert_status(204);

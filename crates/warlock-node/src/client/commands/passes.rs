@@ -89,19 +89,18 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
     // A node that has just become ready may not have heard the cluster's date yet.
     let own_date =
         || call.connection.has_proof.then(|| call.node.front.surroundings.wall().micros());
-    let date_us = shared.log_clock.at(call.node.now).map(LogTime::date_micros).or_else(own_date);
+    let cluster_date = shared.log_clock.at(call.node.now).map(LogTime::date_micros);
+    let date_us = cluster_date.or_else(own_date);
     let left_ms = |key: &PassKey| {
         Some(shared.store.security().pass(key)?.expires_us.checked_sub(date_us?)? / 1000)
     };
-    let found = left_ms(key).and_then(|_| {
-        let bearer = shared.store.security().pass(key)?.bearer;
-        let token_ms = bearer.token.as_ref().map_or(Some(0), left_ms)?;
-        let account = access.users.acting(bearer.user).ok().filter(|_| is_valid(&bearer, call))?;
-        Some((account.name().to_owned(), bearer, token_ms))
-    });
-    let Some((name, bearer, token_ms)) = found else {
-        return Err(refusal(call));
-    };
+    let bearer = shared.store.security().pass(key).map(|pass| pass.bearer);
+    let bearer = bearer.filter(|it| is_valid(it, call)).ok_or_else(|| refusal(call))?;
+    let name = access.users.acting(bearer.user).map_err(|_| refusal(call))?.name().to_owned();
+    let token_ms = left_ms(key).and_then(|_| bearer.token.as_ref().map_or(Some(0), left_ms));
+    // Only the cluster's date shows that a pass has expired.
+    let token_ms =
+        token_ms.ok_or_else(|| cluster_date.map_or(UNLEARNED.into(), |_| refusal(call)))?;
     let stamp = format!("{}.{}", bearer.user.0, bearer.times_off);
     let token = bearer.token.as_ref().map_or(&[][..], |key| key);
     let lasting = Bearer { token: None, ..bearer }.encode();
@@ -142,7 +141,9 @@ fn milliseconds(call: &mut Call<'_>) -> Result<u32, CommandError> {
 /// about that has it try again.
 fn refusal(call: &Call<'_>) -> CommandError {
     let is_starting = call.node.now.since(call.node.front.identity.started) < FIRST_MASTER_AWAITED;
-    if lags(call) || (is_starting && call.node.shared.log_clock.at(call.node.now).is_none()) {
+    let has_heard_master =
+        call.connection.has_proof || call.node.shared.log_clock.at(call.node.now).is_some();
+    if lags(call) || (is_starting && !has_heard_master) {
         return UNLEARNED.into();
     }
     ENDED.into()
