@@ -28,6 +28,8 @@ if command -v shellcheck >/dev/null; then
 else
     echo "SKIPPED shellcheck: it is not installed"
 fi
+# The fuzz targets are a workspace of their own, which CI does not build.
+step cargo update --workspace --locked --quiet --manifest-path tests/fuzz/Cargo.toml
 step cargo clippy --workspace --all-targets --locked -- --deny warnings
 step cargo test --workspace --test tidy --locked --quiet
 printf '\ncheck: all good\n'

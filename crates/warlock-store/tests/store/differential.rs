@@ -364,6 +364,13 @@ fn is_same(dialect: Dialect, words: &Words, shown: &Value, expected: &Value) -> 
     let is_of_time = name.ends_with("ttl") || name.ends_with("expiretime");
     match (shown, expected) {
         _ if dialect.explains(name, shown, expected) => true,
+        // Redis 8 also names the ID `+` in this error.
+        (Value::Error(one), Value::Error(two)) if dialect == Dialect::Redis8 && name == "xread" => {
+            *one == two.replace("ID, '+', or", "ID or")
+        }
+        _ if dialect == Dialect::Redis8 && name.starts_with("geo") => {
+            equal(&with_17_decimals(shown), &with_17_decimals(expected), Order::None)
+        }
         // Those of fields.
         (Value::Array(one), Value::Array(two)) if is_of_time && one.len() == two.len() => {
             one.iter().zip(two).all(|(one, two)| is_same(dialect, words, one, two))
@@ -423,6 +430,17 @@ fn timeless(reply: &Value) -> Value {
         Value::Map(all) => Value::Map(all.iter().map(|(a, b)| (a.clone(), timeless(b))).collect()),
         other => other.clone(),
     }
+}
+
+/// Redis 8 writes a coordinate with the fewest digits that identify it, and 7.2 with 17 decimals.
+fn with_17_decimals(reply: &Value) -> Value {
+    let number = match reply {
+        Value::Array(all) => return Value::Array(all.iter().map(with_17_decimals).collect()),
+        Value::Bulk(text) => String::from_utf8_lossy(text).parse().ok(),
+        Value::Double(number) => Some(*number),
+        _ => None,
+    };
+    number.map_or_else(|| reply.clone(), |it| Value::Bulk(format!("{it:.17}").into_bytes()))
 }
 
 /// Whether the reply to a scan is the last one.

@@ -10,9 +10,9 @@ use super::{ReadOutcome, Reader};
 use crate::commands::spec::CommandSpec;
 
 impl Reader {
-    /// Executes a command of [`Class::Read`] in database `db`. `now_us` is what log time would be
-    /// if a batch were made now; remaining times to live count from it. A command of another class
-    /// gets an error. It is executed for user 0.
+    /// Executes a command of [`Class::Read`](crate::Class::Read) in database `db`. `now_us` is what
+    /// log time would be if a batch were made now; remaining times to live count from it. A command
+    /// of another class gets an error. It is executed for user 0.
     pub fn read(
         &self,
         db: u8,
