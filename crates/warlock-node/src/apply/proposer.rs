@@ -118,3 +118,19 @@ impl Proposer {
         self.timeout
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_wait_until_the_replica_has_room_for_them() {
+        let (mut proposer, now) = (Proposer::new(Span::from_millis(3000)), Instant::from_nanos(0));
+        let chunk = || Chunk { entries: vec![0; SUBMISSIONS_BYTES_MAX / 4], ..Chunk::default() };
+        (0..5).for_each(|_| proposer.enqueue(now, chunk()));
+        let submit = |it: &mut Proposer| std::iter::from_fn(|| it.submit_next(now, true)).count();
+        assert_eq!(submit(&mut proposer), 3);
+        (1..=3).for_each(|ticket| drop(proposer.resolve(ticket)));
+        assert_eq!(submit(&mut proposer), 2);
+    }
+}

@@ -527,6 +527,15 @@ mod tests {
     }
 
     #[test]
+    fn commands_are_taken_ahead_only_far_from_the_other_nodes() {
+        let mut uploads = Uploads::new(2 * LENGTH);
+        uploads.set_distance(at(0), Span::from_millis(1));
+        assert_eq!(uploads.bytes_ahead(), 0);
+        uploads.set_distance(at(0), Span::from_millis(80));
+        assert!(uploads.bytes_ahead() >= 2 * uploads.room.bytes(), "a command needs two rounds");
+    }
+
+    #[test]
     fn a_long_batch_of_others_says_nothing_of_the_links() {
         let (mut log, patience) = (Log::new(), Span::from_millis(5_000));
         log.0.begin(at(0), chunk(5, 90 * LENGTH));

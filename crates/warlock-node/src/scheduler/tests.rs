@@ -124,6 +124,19 @@ fn heavy_commands_of_a_lone_user_take_turns_and_never_rest() {
 }
 
 #[test]
+fn a_costly_heavy_command_runs_alone_only_on_a_backing_redis() {
+    let demand = Demand { cost_key: Some(key("report")), is_heavy: true, ..Demand::default() };
+    for (milliseconds, backend, runs_alone) in [
+        (50, StorageKind::Remote, true),
+        (0, StorageKind::Remote, false),
+        (50, StorageKind::Memory, false),
+    ] {
+        let verdict = after_report_of(milliseconds).runs_alone(SLOW, &demand, backend);
+        assert_eq!(verdict, runs_alone, "{milliseconds} ms on {backend:?}");
+    }
+}
+
+#[test]
 fn one_disturbed_measurement_has_no_script_rest_and_is_soon_forgotten() {
     let (scheduler, renewal) = (after_report_of(1000), key("renewal"));
     let mut costs = [0, 16, 0, 0, 0].into_iter().map(|took| {

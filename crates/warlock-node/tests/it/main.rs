@@ -7,6 +7,7 @@ mod disaster;
 mod durable;
 mod full;
 mod operations;
+mod permits;
 mod refusals;
 mod reset;
 mod rig;

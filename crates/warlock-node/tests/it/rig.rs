@@ -16,7 +16,7 @@ use warlock_node::{
     ToLeader, ToReplica, UndoLimits, Work,
 };
 use warlock_paxos::{
-    Ballot, Fault, FeatureVersion, Incarnation, Instant, LogTime, Membership, Message, Node,
+    Ballot, Fate, Fault, FeatureVersion, Incarnation, Instant, LogTime, Membership, Message, Node,
     NodeEffect, NodeId, Notice, Record, Slot, SnapshotChunk, Span, Timing, View,
 };
 use warlock_resp::RequestSpans;
@@ -180,6 +180,26 @@ impl Rig {
             }
         }
         String::from_utf8(replies).expect("replies are text")
+    }
+
+    /// Sends a command whose submission ends with this `fate` before the replica has seen it.
+    pub(crate) fn fail(&mut self, bytes: &str, fate: Fate) {
+        self.turn.begin();
+        self.connection.receive(bytes.as_bytes(), &mut self.spans, &mut self.turn);
+        self.turn.finish(|_, _| false);
+        let mut effects = Vec::new();
+        for ask in self.turn.take_asks() {
+            self.host.handle_ask(self.clock.now(), ask, &mut effects);
+        }
+        let [Effect::Replica(ToReplica::Submit { ticket, .. })] = effects[..] else {
+            panic!("not one submission: {effects:?}")
+        };
+        assembly::handle_notice(self, Notice::Failed { ticket, fate });
+    }
+
+    /// Whether the scheduler counts any work for the client.
+    pub(crate) fn has_costly_work(&self) -> bool {
+        !self.turn.shared.scheduler.is_settled(self.clock.now())
     }
 
     /// The leader says what is wrong with this node.

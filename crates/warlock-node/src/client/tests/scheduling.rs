@@ -153,6 +153,17 @@ fn a_paused_connection_rests_only_if_its_commands_were_slow() {
 }
 
 #[test]
+fn a_paused_connection_waits_half_a_second_while_memory_is_scarce() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    desk.ask(SCRIPT);
+    desk.turn.note_memory(Limits::DEFAULT.memory);
+    for (milliseconds, has_room) in [(0, false), (499, false), (1, true)] {
+        desk.tick(milliseconds);
+        assert_eq!(desk.connection.pipeline.has_room_for_postponed(&desk.turn), has_room);
+    }
+}
+
+#[test]
 fn the_brake_holds_long_and_pipelined_writes_and_no_renewal() {
     let long = "v".repeat(2100);
     for (lines, waits) in [
