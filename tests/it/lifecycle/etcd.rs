@@ -64,7 +64,6 @@ impl Generator {
             self.run("ETCD.SUBSCRIBE");
             self.run("UNSUBSCRIBE __etcd__");
         }
-        self.run(&format!("CONFIG SET etcd-history-bytes {}mb", 20 + round));
         let put = elements(self.run(&format!("ETCD.TXN PUT long {round:020000}")));
         if round.is_multiple_of(3) {
             self.run(&format!("ETCD.COMPACT {}", text(&put[3])));

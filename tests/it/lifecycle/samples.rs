@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use warlock_resp::Value;
+use warlock_store::Settings;
 use warlock_tests::text;
 
 use super::connection::{Connection, words, words_with};
@@ -198,25 +199,30 @@ impl Generator {
 
     /// Changes the settings that are part of the state. The data is far too small to be evicted.
     pub(super) fn write_settings(&mut self) {
-        let events = self.draw.one(&["KEA", "Ex", "Kl$"]);
-        self.run(&format!("CONFIG SET notify-keyspace-events {events}"));
         let knob = self.draw.one(&["hz", "set-max-intset-entries", "hll-sparse-max-bytes"]);
         self.run(&format!("CONFIG SET {knob} {}", 20 + self.round));
-        let policy = self.draw.one(&["volatile-ttl", "allkeys-lru", "volatile-lfu", "noeviction"]);
-        let reply = self.node.pipeline(&[words(&format!("CONFIG SET maxmemory-policy {policy}"))]);
-        let reply = text(&reply[0]);
-        assert!(reply == "OK" || reply.contains("redis evicts nothing"), "{reply}");
-        let number = self.draw.one(&[2, 7, 30]);
-        for name in ["maxmemory-samples", "lfu-log-factor", "lfu-decay-time"] {
-            self.run(&format!("CONFIG SET {name} {number}"));
+        for name in Settings::NAMES.into_iter().filter(|name| *name != Settings::REMEMBERED) {
+            let values: &[&str] = match name {
+                "notify-keyspace-events" => &["KEA", "Ex", "Kl$"],
+                "maxmemory-policy" => {
+                    &["volatile-ttl", "allkeys-lru", "volatile-lfu", "noeviction"]
+                }
+                "maxmemory-samples" | "lfu-log-factor" | "lfu-decay-time" => &["2", "7", "30"],
+                "maxmemory-lock-bytes" => &["200", "100"],
+                "maxmemory" => &["1gb"],
+                "consensus.lease_ms" => &["502", "507", "530"],
+                "module-commands" => &["vadd", "ft.add,ft.create"],
+                "etcd-history-bytes" => &["20mb", "21mb", "22mb"],
+                "batch-budget" => &["3mb", "5mb"],
+                "clock-free-reads" | "etcd-renew-by-address" => &["yes", "no"],
+                _ => panic!("add values for the setting {name}"),
+            };
+            let line = format!("CONFIG SET {name} {}", self.draw.one(values));
+            let reply = text(&self.node.pipeline(&[words(&line)])[0]);
+            let is_refused =
+                ["redis evicts nothing", "redis has modules"].map(|it| reply.contains(it));
+            assert!(reply == "OK" || is_refused.contains(&true), "{line}: {reply}");
         }
-        let lock_bytes = self.draw.one(&["200", "100"]);
-        self.run(&format!("CONFIG SET maxmemory-lock-bytes {lock_bytes} maxmemory 1gb"));
-        self.run(&format!("CONFIG SET consensus.lease_ms {}", 500 + number));
-        let names = self.draw.one(&["vadd", "ft.add,ft.create"]);
-        let reply = self.node.pipeline(&[words(&format!("CONFIG SET module-commands {names}"))]);
-        let reply = text(&reply[0]);
-        assert!(reply == "OK" || reply.contains("redis has modules"), "{reply}");
     }
 
     /// Creates a user with every kind of rule, changes the last one, and deletes the one before.
