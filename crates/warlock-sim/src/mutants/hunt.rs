@@ -216,8 +216,15 @@ fn control_tests(rows: &[Row]) -> Result<(), HuntError> {
 fn run_tests(mutant: Option<&str>, package: &str, arguments: &[&str]) -> Result<Output, HuntError> {
     let mut command = Command::new(env!("CARGO"));
     // The profile `sim` would take far longer to compile the tests than they take to run.
-    command.args(["test", "--quiet", "--profile", "deep", "--package", package]).args(arguments);
-    run(command, mutant)
+    command.args(["test", "--quiet", "--config=tests/optimised.toml", "--package", package]);
+    command.args(arguments);
+    let output = run(command, mutant)?;
+    // Tests that do not compile have found nothing.
+    if !String::from_utf8_lossy(&output.stdout).contains("running ") {
+        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        return Err(HuntError::Silent { name: format!("the tests of {package}"), text });
+    }
+    Ok(output)
 }
 
 fn run(mut command: Command, mutant: Option<&str>) -> Result<Output, HuntError> {
