@@ -125,15 +125,17 @@ fn run_log(
     (metrics, shared): (&SharedMetrics, &Shared),
 ) -> Result<(), WalError> {
     let mut reminder = LogThrottle::default();
-    while let Ok(first) = queue.recv() {
+    // A truncation removes one segment in each round, and does not wait for records.
+    while let Ok(first) = if wal.is_truncating() { Ok(None) } else { queue.recv().map(Some) } {
         let (began, before) = (StdInstant::now(), wal.stats().syncs);
         let mut group = Group::default();
-        group.take(first, &mut wal);
+        first.into_iter().for_each(|op| group.take(op, &mut wal));
         loop {
             // On a full disk, a truncation queued after the records may free space.
             queue.try_iter().for_each(|op| group.take(op, &mut wal));
             match wal.commit() {
                 Ok(()) => break,
+                Err(WalError::Full(_)) if wal.is_truncating() => wal.continue_truncation()?,
                 Err(WalError::Full(error)) => {
                     if reminder.lasts(clock::now()) {
                         tracing::error!(%error, "the disk is full, so the log is paused: free some \
@@ -165,8 +167,9 @@ fn run_log(
             wal.note_synced()?;
         }
         if let Some(slot) = covered {
-            wal.truncate_below(slot)?;
+            wal.begin_truncation(slot)?;
         }
+        wal.continue_truncation()?;
         let written = wal.stats().bytes_written;
         metrics.wal_written_bytes.inc_by(written - metrics.wal_written_bytes.get());
         metrics.wal_bytes.set(wal.bytes().cast_signed());

@@ -79,6 +79,8 @@ pub struct Wal<D: Disk> {
     options: WalOptions,
     /// All segments but the last, oldest first.
     closed: VecDeque<Closed>,
+    /// How many of them a truncation has yet to remove.
+    obsolete: usize,
     active: Active<D::File>,
     /// Sequence of the next frame.
     sequence: u64,
@@ -142,6 +144,7 @@ impl<D: Disk> Wal<D> {
             disk,
             options,
             closed,
+            obsolete: 0,
             sequence: active.follows.max(active.first - 1) + 1,
             active,
             summary,
@@ -272,6 +275,13 @@ impl<D: Disk> Wal<D> {
     /// before the next [`Record::Decided`] is appended: records below the snapshot may be of
     /// ballots that lost.
     pub fn truncate_below(&mut self, slot: Slot) -> Result<(), WalError> {
+        self.begin_truncation(slot)?;
+        (0..self.obsolete).try_for_each(|_| self.continue_truncation())
+    }
+
+    /// The same, but it leaves the segments to [`Self::continue_truncation`]. Removing one can take
+    /// tens of milliseconds, and appends must not wait for all of them.
+    pub fn begin_truncation(&mut self, slot: Slot) -> Result<(), WalError> {
         self.cover_below(slot);
         self.guarded(|wal| {
             if slot > wal.synced.floor {
@@ -279,18 +289,33 @@ impl<D: Disk> Wal<D> {
             }
             wal.seal_frame()?;
             wal.note_end(wal.end.end().state_lost)?;
-            while let Some(oldest) = wal.closed.front()
-                && oldest.highest.is_none_or(|highest| highest < slot)
-            {
-                let name = segment_name(oldest.first);
-                UndoFiles(&wal.disk).retire(&name).doing("remove", &name)?;
-                // One by one: what is left must never have a hole.
-                wal.disk.sync_directory().doing("sync", ".")?;
-                wal.closed.pop_front();
-                wal.stats.segments_removed += 1;
-            }
+            let covered = wal.closed.iter().take_while(|it| it.highest < Some(slot)).count();
+            wal.obsolete = wal.obsolete.max(covered);
             Ok(())
         })
+    }
+
+    /// Removes the oldest segment, if the log [is being truncated](Self::is_truncating).
+    pub fn continue_truncation(&mut self) -> Result<(), WalError> {
+        self.guarded(|wal| {
+            let Some(oldest) = wal.closed.front().filter(|_| wal.is_truncating()) else {
+                return Ok(());
+            };
+            let name = segment_name(oldest.first);
+            UndoFiles(&wal.disk).retire(&name).doing("remove", &name)?;
+            // One by one: what is left must never have a hole.
+            wal.disk.sync_directory().doing("sync", ".")?;
+            wal.closed.pop_front();
+            wal.obsolete -= 1;
+            wal.stats.segments_removed += 1;
+            Ok(())
+        })
+    }
+
+    /// Whether a truncation has segments left to remove.
+    #[must_use]
+    pub const fn is_truncating(&self) -> bool {
+        self.obsolete > 0
     }
 
     /// Ends the log, and says apart from it where, so that an older copy of a file is recognised.

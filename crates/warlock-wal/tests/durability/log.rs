@@ -138,6 +138,34 @@ fn truncation_keeps_what_is_not_below() {
 }
 
 #[test]
+fn appends_between_the_steps_of_a_truncation_survive_a_power_cut_at_each_step() {
+    let disk = FaultyDisk::new(1);
+    let (mut wal, _) = open(&disk).unwrap();
+    let append = |wal: &mut Wal<FaultyDisk>, slot| {
+        wal.append(&accept(slot, 1, 3000));
+        wal.sync().unwrap();
+    };
+    (1..=80).for_each(|slot| append(&mut wal, slot));
+    write_snapshot(&disk, 70, 1).unwrap();
+    wal.begin_truncation(Slot::new(70)).unwrap();
+    assert_eq!(wal.stats().segments_removed, 0);
+    let mut last = 80;
+    while wal.is_truncating() {
+        last += 1;
+        append(&mut wal, last);
+        wal.continue_truncation().unwrap();
+        assert_eq!(wal.stats().segments_removed, last - 80);
+        let (_, recovered) =
+            open(&FaultyDisk::from_image(&disk.image(), 1).restart(Outcome::Lost)).unwrap();
+        let slots = recovered.pvalues.iter().map(|it| it.slot.position());
+        assert!(slots.eq(70..=last), "after {last}");
+    }
+    assert!(last > 82, "several segments were covered");
+    wal.truncate_below(Slot::new(70)).unwrap();
+    assert_eq!(wal.stats().segments_removed, last - 80, "none was left over");
+}
+
+#[test]
 fn slots_that_only_a_lost_snapshot_covered_are_unknown() {
     let disk = FaultyDisk::new(1);
     let (mut wal, _) = open(&disk).unwrap();
