@@ -105,6 +105,9 @@ function describe(value) {
 
 function stateOf(updates) {
   const doc = new Y.Doc();
+  // After a remote update, Yjs deletes marks of formats that seem redundant. Those are edits of its
+  // own, which depend on how the updates are grouped.
+  doc.on('beforeObserverCalls', (transaction) => (transaction.local = true));
   updates.forEach((update) => Y.applyUpdate(doc, update));
   const limitless = { depth: null, maxArrayLength: null };
   const clocks = Y.decodeStateVector(Y.encodeStateVector(doc));
