@@ -469,7 +469,8 @@ fn an_operator_corrects_the_join_address_of_the_settings() {
     cluster.node_mut(2).start_with(&["--cluster.join", &own]);
     cluster.node(2).await_log("that is this node itself");
     done(cluster.node(2), &["join", &member]);
-    assert_eq!(voters(cluster.node(1)).unwrap().0, [1, 2]);
+    assert_eq!(voters(cluster.node(2)).unwrap().0, [1, 2]);
+    await_voters(cluster.node(1), &[1, 2]);
 }
 
 #[test]
