@@ -105,7 +105,8 @@ fn renew_beside_snapshots(node: &Node) -> Result<[f64; 2]> {
 fn cpu_time(node: &Node) -> Result<Duration> {
     let mut nanos = 0;
     for thread in fs::read_dir(format!("/proc/{}/task", node.pid()))? {
-        let text = fs::read_to_string(thread?.path().join("schedstat"))?;
+        // A thread may end meanwhile.
+        let Ok(text) = fs::read_to_string(thread?.path().join("schedstat")) else { continue };
         nanos += text.split(' ').next().unwrap_or_default().parse::<u64>().context("schedstat")?;
     }
     Ok(Duration::from_nanos(nanos))
