@@ -34,10 +34,12 @@ mapfile -t SKIP_SLOW < <(sed --quiet 's/^[a-z]/--skip=&/p' tests/slow.list)
 export WARLOCK_TEST_BUILD=$notes/build.json PROPTEST_RNG_SEED=${WARLOCK_SEED:-1}
 
 # Builds, and lists the test programs in $notes/$1 with their package's folder and their path.
-# No test needs cargo afterwards, or waits for its lock.
+# Tests may have no network, and some ask cargo about packages that this build leaves out, so it
+# first downloads the crates of the whole workspace.
 build() { # debug or deep, a command of cargo with its options...
     local report=$notes/report cargo=test_cargo
     if [[ $1 == deep ]]; then cargo=optimised_cargo; fi
+    cargo fetch --locked --target="$(rustc --print host-tuple)" </dev/null || return
     $cargo "${@:2}" --locked --message-format=json-render-diagnostics >"$report" </dev/null ||
         return
     awk -F '"' '/"executable":"[^"]*\/deps\// {

@@ -161,7 +161,7 @@ fn artefacts_see_only_the_public_protocol() {
 #[test]
 fn warlock_admin_has_the_same_features_alone_and_beside_warlockd() {
     let features = |package| {
-        let options = ["--edges=normal,build", "--prefix=none", "--format={p} {f}", "--offline"];
+        let options = ["--edges=normal,build", "--prefix=none", "--format={p} {f}", "--locked"];
         let lines = cargo(&[&["tree", "--package", package], &options[..]].concat());
         lines.lines().map(|line| line.replace(" (*)", "")).collect::<BTreeSet<_>>()
     };
@@ -191,7 +191,7 @@ fn warlock_server_has_the_features_of_the_workspace() {
 
 #[test]
 fn the_programs_have_no_code_for_tests() {
-    let options = ["--edges=normal", "--prefix=none", "--format={p} {f}", "--offline"];
+    let options = ["--edges=normal", "--prefix=none", "--format={p} {f}", "--locked"];
     let features = cargo(&[&["tree"], &options[..]].concat());
     assert!(features.contains("warlock-store") && features.contains("warlock-wal"));
     for name in ["conformance", "faulty-disk", "utoipa"] {
@@ -286,7 +286,7 @@ impl Package {
 
 /// The members of the workspace.
 fn packages() -> Vec<Package> {
-    let text = cargo(&["metadata", "--no-deps", "--format-version=1", "--offline"]);
+    let text = cargo(&["metadata", "--no-deps", "--format-version=1", "--locked"]);
     let metadata: serde_json::Value = serde_json::from_str(&text).expect("metadata is JSON");
     let packages = metadata["packages"].as_array().expect("metadata lists packages");
     packages.iter().map(package).collect()
@@ -310,7 +310,7 @@ fn package(value: &serde_json::Value) -> Package {
 fn reachable(name: &str) -> BTreeSet<String> {
     let edges = "--edges=normal,no-proc-macro";
     let format = "--format={p}";
-    let arguments = ["tree", "--package", name, edges, "--prefix=none", format, "--offline"];
+    let arguments = ["tree", "--package", name, edges, "--prefix=none", format, "--locked"];
     let lines = cargo(&arguments);
     lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
 }
