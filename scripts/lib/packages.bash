@@ -6,6 +6,10 @@ unpacked_programs=${servers%/*}/debug
 install_packages() {
     local apt=(env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get --quiet=2)
     if ((EUID != 0)); then apt=(sudo "${apt[@]}"); fi
+    if ! command -v "${apt[0]}" >/dev/null; then
+        echo "setup: there is no sudo: as root, run: apt-get install ${packages[*]}" >&2
+        return 1
+    fi
     echo "setup: installing ${packages[*]}"
     # Run level 1 keeps packaged servers from being started as services.
     "${apt[@]}" update && "${apt[@]}" install --yes --no-install-recommends "${packages[@]}"
@@ -13,6 +17,11 @@ install_packages() {
 
 # A newcomer may have no root, no network or no Debian. Only cc and make are indispensable.
 install_what_is_possible() {
+    # Root unpacks redis-server too: its package enables a service on the port of warlockd.
+    if [[ " ${packages[*]} " == *" redis-server "* ]] && ((EUID == 0)) && unpack_redis; then
+        read -ra packages <<<"${packages[*]/#redis-server/}"
+        if ((${#packages[@]} == 0)); then return; fi
+    fi
     if ((EUID == 0)) && command -v apt-get >/dev/null && install_packages; then return; fi
     if ! command -v cc >/dev/null; then
         echo "setup: there is no C compiler (cc): install the package build-essential or gcc" >&2
@@ -38,6 +47,7 @@ unpack_redis() (
     if [[ -x $unpacked_programs/redis-server ]]; then exit; fi
     command -v apt-get >/dev/null && place=$(mktemp --directory) || exit
     trap 'rm --recursive --force "$place"' EXIT
+    if ((EUID == 0)); then chown _apt "$place"; fi
     echo "setup: unpacking Redis into $servers/redis"
     apt=(apt-get --quiet=2 -o Debug::NoLocking=1 -o "Dir::State::Lists=$place/lists"
         -o "Dir::Cache=$place")
