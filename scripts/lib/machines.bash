@@ -1,9 +1,15 @@
 # shellcheck shell=bash
-# Containers with systemd as process 1, for scripts/stages/systemd-check. Machine N has the address
-# 10.0.0.N, overlays on this machine's /usr and package database, and an /etc and /var of its own.
+# Containers with systemd as process 1, for the stages systemd-check and readme-check. Machine N has
+# the address 10.0.0.N.
 
 readonly WAIT_SECONDS=240 MACHINE_PATH=/usr/sbin:/usr/bin MACHINES=/run/machines
 running=()
+
+# Prints the directory of this shell's control group.
+own_group() {
+    findmnt --types cgroup2 --first-only --noheadings --output TARGET | tr --delete '\n' || true
+    sed --quiet 's/^0:://p' /proc/self/cgroup
+}
 
 # Runs the command in new namespaces. Its network has no way out, and no process or mount of it
 # outlives this shell. Only empty control groups survive SIGKILL; the next run removes them.
@@ -48,6 +54,7 @@ print_journals() {
     done
 }
 
+# It has overlays on this machine's /usr and package database, and an /etc and /var of its own.
 create_machine() { # number
     local place=$MACHINES/$1 root=$MACHINES/$1/root part name
     mkdir --parents "$root"/{dev,proc,sys,run,root,tmp,var/{log/{apt,journal},cache/apt}} \
@@ -62,6 +69,20 @@ create_machine() { # number
     # These forbid packages to start services, index all manual pages, and name unknown groups.
     rm --force "$root"/{usr/sbin/policy-rc.d,var/lib/dpkg/{triggers/File,statoverride}}
     systemd-sysusers --root="$root" basic.conf 2>/dev/null
+    connect_machine "$1"
+}
+
+# Makes a machine from a tree that has systemd.
+copy_machine() { # number, tree
+    local place=$MACHINES/$1
+    mkdir --parents "$place"/{root,upper,scratch}
+    mount --types overlay machine "$place/root" \
+        --options "lowerdir=$2,upperdir=$place/upper,workdir=$place/scratch"
+    connect_machine "$1"
+}
+
+connect_machine() { # number
+    local root=$MACHINES/$1/root
     echo "machine$1" >"$root/etc/hostname"
     printf '127.0.0.1 localhost\n127.0.1.1 machine%s\n' "$1" >"$root/etc/hosts"
     systemd-id128 new >"$root/etc/machine-id"
