@@ -4,6 +4,7 @@
 #   scripts/check.sh          rustfmt, shellcheck, clippy and the tidy tests
 #   scripts/check.sh --fix    let rustfmt rewrite the sources first
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 case "${1:-}" in

@@ -15,6 +15,7 @@
 # CHROMIUM names the browser, unless it is `chromium-headless-shell` or `chromium` on the path.
 # With FULL=1, one test has a million keys.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib/npm.bash
 source scripts/lib/npm.bash

@@ -8,13 +8,14 @@
 #   scripts/libraries.sh --install         only installs those for Python and Node
 #   scripts/libraries.sh --programs DIR    warlockd and warlock-admin are there, not in target/debug
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 place=$target/clients/libraries
 export PYTHONPATH=$PWD/tests:$PWD/crates/warlock-python/src PYTHONDONTWRITEBYTECODE=1
 run=(tests/libraries/run.py --programs "$target/debug" --installed "$place" "$@")
-case " $* " in *" --list "* | *" --help "* | *" -h "*) exec python3 "${run[@]}" ;; esac
+case " $* " in *" --list "*) exec python3 "${run[@]}" ;; esac
 needs=node
 if [[ $* != --install ]]; then needs=$(python3 "${run[@]}" --needs); fi
 needed() { [[ " $needs " == *" $1 "* ]]; }

@@ -11,6 +11,7 @@
 # WARLOCKD names the program to test; the default is a debug build. The tests need Node 20, because
 # they run the fault scenarios against the TypeScript client too.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib/npm.bash
 source scripts/lib/npm.bash

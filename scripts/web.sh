@@ -20,6 +20,7 @@
 # CHROMIUM and FIREFOX name the browsers, unless they are `chromium` and `firefox-esr` on the path.
 # Tests that hide no tab prefer `chromium-headless-shell`. WARLOCK_SEED selects other random cases.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 readonly CALLER=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib/npm.bash

@@ -1,9 +1,6 @@
 # shellcheck shell=bash
 # The working folder, the stages and the summary of the test scripts and scripts/lint.
 
-if [[ ($* == --help || $* == -h) && -e scripts/${0##*/} ]]; then
-    exec sed --quiet '2,/^set/s/^# \?//p' "scripts/${0##*/}"
-fi
 if [[ ! ${WARLOCK_SEED:-1} =~ ^[0-9]+$ ]]; then
     echo "WARLOCK_SEED must be a number" >&2
     exit 2
@@ -11,7 +8,7 @@ fi
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 export RUST_BACKTRACE=1 WARLOCK_TEST_CLIENTS=$target/clients
-# scripts/setup puts Redis there if it has no root.
+# scripts/setup may have put Redis there.
 PATH=$PATH:$target/debug
 # All temporary files of a run are in here. Some tests start programs as another user.
 notes=$(mktemp --directory)

@@ -8,6 +8,7 @@
 # 1 something found (a folder with histories, logs and data directories is kept, and its
 # README.txt says how to look at it), 2 usage, 3 could not run. Ctrl-C cleans up.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=scripts/lib/build.bash
 source scripts/lib/build.bash

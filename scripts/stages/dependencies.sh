@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks the dependencies against deny.toml: bans, licences, sources and advisories.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 readonly VERSION=0.19.0 DATABASE=https://github.com/RustSec/advisory-db

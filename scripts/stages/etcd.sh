@@ -10,6 +10,7 @@
 # ETCD_SERVER names another etcd. KUBERNETES_BIN, POSTGRES_BIN and PATRONI_BIN name directories
 # with other copies of those programs.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=scripts/lib/stages.bash
 source scripts/lib/stages.bash

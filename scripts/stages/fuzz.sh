@@ -13,6 +13,7 @@
 # is all that is built in; --address-sanitizer is for the unsafe code of dependencies, takes a
 # build of its own, and is several times slower.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../../tests/fuzz"
 
 usage() {
@@ -26,8 +27,7 @@ positive() {
     echo "$1"
 }
 
-seconds=60
-jobs=$(nproc)
+seconds=60 jobs=$(nproc)
 seed=
 sanitizer=none
 while [[ "${1:-}" == --* ]]; do

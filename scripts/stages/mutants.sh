@@ -7,6 +7,7 @@
 #
 # Exit code 1: one of them survived, by default 10,000 seeds.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # Mistakes change what every crate is compiled to, so they get a directory of their own.

@@ -2,6 +2,7 @@
 # Plays config/kubernetes.yaml, and then a secured variant of the Helm chart, without Kubernetes.
 # The pods are founded, backed up, moved to new addresses and joined by another. Needs root.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # shellcheck source=scripts/lib/build.bash

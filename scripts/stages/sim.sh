@@ -5,6 +5,7 @@
 #   scripts/stages/sim.sh replay SEED [--lines K] [--nodes N]
 #   scripts/stages/sim.sh rooms [--seeds N] [--from S] [--replay SEED]
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 cargo build --quiet --profile sim --package warlock-sim

@@ -7,6 +7,7 @@
 # If the compiler lacks the target, rustup adds it. If that fails, micromamba installs a second
 # compiler in target/wasm-toolchain.
 set -o errexit -o nounset -o pipefail
+case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 readonly TARGET=wasm32-unknown-unknown VERSION=1.96.0 PACKAGE=crates/warlock-web

@@ -9,6 +9,7 @@ mod documents;
 mod limits;
 mod links;
 mod mutants;
+mod scripts;
 mod structure;
 mod text;
 mod tokens;
