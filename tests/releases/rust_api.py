@@ -1,4 +1,4 @@
-"""Prints Rust code that uses each public item of the promised crates.
+"""Prints Rust code that uses each public item of warlock-client that is not deprecated.
 
 Usage: rust_api.py DIRECTORY, where DIRECTORY has the JSON output of rustdoc.
 Each line is the name of an item, a tab, and code that compiles only while the item is compatible.
@@ -6,23 +6,12 @@ Each line is the name of an item, a tab, and code that compiles only while the i
 
 import json
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
 Json = Any
 
-# Of warlock-store, only the back-end contract is promised.
-CONTRACT = {
-    "Backend",
-    "BackendReader",
-    "Change",
-    "DiskOptions",
-    "Edition",
-    "Engine",
-    "conformance::check_all",
-}
-CRATES = ["warlock_resp", "warlock_client", "warlock_store"]
 UNPROMISED_TRAITS = {"Drop", "Freeze", "StructuralPartialEq", "UnsafeUnpin", "TrivialClone"}
 
 
@@ -56,7 +45,7 @@ class Crate:
             target = self.item(inner["id"]) if kind == "use" else item
             if target and "module" in target["inner"]:
                 self.walk(target, f"{path}::{name}")
-            else:
+            elif not item["deprecation"] and not (target and target["deprecation"]):
                 self.public[f"{path}::{name}"] = target
 
     def path(self, path: Json) -> str:
@@ -214,6 +203,8 @@ class Crate:
                 yield f"impl {trait} for {self.self_type}", check
             return
         for member in map(self.item, block["items"]):
+            if member["deprecation"]:
+                continue
             kind, inner = variant(member["inner"])
             name, callee = f"{path}::{member['name']}", f"<{self.self_type}>::{member['name']}"
             if kind == "function":
@@ -238,10 +229,9 @@ class Crate:
                 body += "{ loop {} } "
         return f"#[derive(Clone, Debug)] struct X; impl {path} for X {{ {body}}}"
 
-    def uses(self) -> Iterator[tuple[str, str]]:
-        for path, item in self.public.items():
-            if self.name == "warlock_store" and path.split("::", 1)[1] not in CONTRACT:
-                continue
+    def uses(self, paths: Iterable[str]) -> Iterator[tuple[str, str]]:
+        for path in paths:
+            item = self.public[path]
             kind, inner = variant(item["inner"] if item else "foreign")
             if kind == "function":
                 yield path, self.call(path, inner)
@@ -262,7 +252,11 @@ class Crate:
 
 
 def main() -> None:
-    uses = dict(use for name in CRATES for use in Crate(name, Path(sys.argv[1])).uses())
+    client, resp = (Crate(name, Path(sys.argv[1])) for name in ["warlock_client", "warlock_resp"])
+    # Of warlock-resp, only the types that the client exports are promised.
+    exported = (path for path, item in client.public.items() if not item)
+    foreign = [path.replace(client.name, resp.name) for path in exported]
+    uses = dict([*client.uses(client.public), *resp.uses(foreign)])
     for name, code in sorted(uses.items()):
         print(f"{name}\t{code}")
 

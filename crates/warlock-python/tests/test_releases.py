@@ -1,4 +1,4 @@
-"""Programs that were written against a release keep working: see docs/internals/releases.md."""
+"""Programs that were written for the last release keep working: see docs/internals/releases.md."""
 
 import interface
 import pytest
@@ -17,14 +17,9 @@ def install_urls() -> set[str]:
 
 
 def lost() -> set[str]:
-    current = interface.facts() | install_urls()
-    exceptions = (RECORDS / "exceptions.list").read_text()
-    return {
-        fact
-        for record in RECORDS.glob("*/python.list")
-        for fact in record.read_text().splitlines()[1:]
-        if fact not in current and f"\n{record.parent.name} | {fact} | " not in exceptions
-    }
+    # Only the last release has this record.
+    (record,) = RECORDS.glob("*/python.list")
+    return set(record.read_text().splitlines()[1:]) - interface.facts() - install_urls()
 
 
 def test_the_package_has_every_released_interface() -> None:

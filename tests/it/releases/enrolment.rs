@@ -4,7 +4,7 @@
 use std::fs;
 
 use warlock_support::{Root, needs};
-use warlock_tests::releases::enrolment::{self, Machines, SETTINGS, USER_ADD};
+use warlock_tests::releases::enrolment::{self, INIT, Machines, SETTINGS, USER_ADD};
 use warlock_tests::releases::{Release, names};
 use warlock_tests::{Programs, WallClock};
 
@@ -20,11 +20,12 @@ fn released_machines_keep_their_logins_and_admit_a_new_one() {
         };
         let recorded = files(&machines);
         (1..=2).for_each(|id| machines.start(id));
-        for (id, line) in [(1, "init"), (2, &join)] {
+        for (id, line) in [(1, INIT), (2, &join)] {
             machines.done(id, "wait-ready");
             assert_eq!(machines.done(id, "exec ACL WHOAMI").trim(), format!("warlock-root-n{id}"));
-            // The release has not stored its token, and a new one is a change.
-            assert_eq!(machines.enrol(id, line)["changed"], line == "init");
+            // Release 0.4.0 has not stored its token, and a new one is a change.
+            let is_new_token = line == INIT && release.feature_version() == Some(4);
+            assert_eq!(machines.enrol(id, line)["changed"], is_new_token);
             let again = machines.enrol(id, line);
             assert_eq!((&again["seat"], &again["changed"]), (&"voter".into(), &false.into()));
         }
@@ -43,7 +44,7 @@ fn released_machines_keep_their_logins_and_admit_a_new_one() {
         assert!(machines.done(3, "quota").contains("app:"));
 
         let current = enrolment::names(&machines.enrol(4, "init"), &joined);
-        let lost = names::lost(&release.lines("enrolment.list"), &current);
-        assert_eq!(release.without_exceptions(lost), [""; 0], "{}", release.commit);
+        let lost = names::lost(&Release::last().lines("enrolment.list"), &current);
+        assert_eq!(lost, [""; 0], "{}", release.commit);
     }
 }

@@ -1,31 +1,29 @@
-//! A program that was written against a release keeps working.
+//! A program that follows the user manual of the last release keeps working.
 
 use std::process::Command;
 
 use warlock_tests::releases::{Release, etcd, http, names, replies, rust};
 use warlock_tests::{Process, Programs, warlockd};
 
-/// Fails with everything that a release has lost, by name.
+/// The lines of a record of the last release.
+fn released(name: &str) -> Vec<String> {
+    Release::last().lines(name)
+}
+
 #[track_caller]
-fn assert_nothing_lost(mut lost: impl FnMut(&Release) -> Vec<String>) {
-    let mut report = Vec::new();
-    for release in Release::all() {
-        let losses = release.without_exceptions(lost(&release));
-        report.extend(losses.iter().map(|loss| format!("{}: {loss}", release.commit)));
-    }
+fn assert_nothing_lost(lost: &[String]) {
     assert!(
-        report.is_empty(),
+        lost.is_empty(),
         "released interfaces are gone; restore them (docs/internals/releases.md):\n{}",
-        report.join("\n")
+        lost.join("\n")
     );
 }
 
 #[test]
 fn every_released_name_exists() {
-    let released = |release: &Release| release.without_exceptions(release.lines("names.list"));
-    let mut wanted: Vec<String> = Release::all().iter().flat_map(released).collect();
+    let mut wanted = released("names.list");
     let current = names::current(&wanted);
-    assert_nothing_lost(|release| names::lost(&released(release), &current));
+    assert_nothing_lost(&names::lost(&wanted, &current));
 
     let invented = ["command nosuch", "metric warlock_nosuch", "config nosuch"].map(str::to_owned);
     wanted.extend(invented.clone());
@@ -34,8 +32,7 @@ fn every_released_name_exists() {
 
 #[test]
 fn every_released_reply_is_the_same() {
-    let programs = Programs::current();
-    assert_nothing_lost(|release| replies::replay(&programs, &release.lines("replies.list")));
+    assert_nothing_lost(&replies::replay(&Programs::current(), &released("replies.list")));
 }
 
 #[test]
@@ -55,11 +52,7 @@ fn a_changed_reply_is_reported_by_name() {
 
 #[test]
 fn every_released_http_response_is_the_same() {
-    assert_nothing_lost(|release| match release.commit.as_str() {
-        // These have no gateway.
-        "2296fbd" | "beb6d3f" => Vec::new(),
-        _ => http::replay(&Programs::current(), &release.lines("http.list")),
-    });
+    assert_nothing_lost(&http::replay(&Programs::current(), &released("http.list")));
 }
 
 #[test]
@@ -74,10 +67,7 @@ fn a_changed_http_response_is_reported_by_name() {
 
 #[test]
 fn every_released_etcd_response_is_the_same() {
-    assert_nothing_lost(|release| match release.feature_version() {
-        Some(3..) => etcd::replay(&Programs::current(), &release.lines("etcd.list")),
-        _ => Vec::new(),
-    });
+    assert_nothing_lost(&etcd::replay(&Programs::current(), &released("etcd.list")));
 }
 
 #[test]
@@ -87,9 +77,10 @@ fn a_changed_etcd_response_is_reported_by_name() {
     assert_eq!(lost, ["etcd /v3/kv/put {}: $1.code = 4"]);
 }
 
+/// A machine keeps the settings file of the release that was installed first.
 #[test]
 fn every_shipped_settings_file_is_accepted() {
-    for release in Release::all() {
+    for release in Release::since(1) {
         let file = release.path("warlock.toml");
         let finished = Process::run(Command::new(warlockd()).arg("check-config").arg(file));
         assert_eq!(finished.code, Some(0), "{}: {}", release.commit, finished.log);
@@ -98,7 +89,7 @@ fn every_shipped_settings_file_is_accepted() {
 
 #[test]
 fn code_for_every_released_rust_interface_compiles() {
-    assert_nothing_lost(|release| rust::lost(&release.lines("rust.list")));
+    assert_nothing_lost(&rust::lost(&released("rust.list")));
 }
 
 #[test]

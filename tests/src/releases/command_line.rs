@@ -65,7 +65,7 @@ fn add_help(program: &Path, path: &[&str], names: &mut BTreeSet<String>) {
             names.extend(rest.split(']').next().map(|alias| format!("flag {command} -{alias}")));
         }
         if let Some((_, rest)) = line.split_once("[env: ") {
-            names.extend(rest.split('=').next().map(|name| format!("variable {name}")));
+            names.extend(rest.split(['=', ']']).next().map(|name| format!("variable {name}")));
         }
     }
 }
@@ -88,6 +88,8 @@ fn add_candidates(shipped: &str, candidates: &mut BTreeSet<String>) {
             candidates.insert(format!("setting {key} = {value}"));
             candidates.insert(format!("variable-accepted {key} = {value}"));
             candidates.insert(format!("variable-read {key}"));
+            // Its help says that it takes the settings, and does not list them.
+            candidates.insert(format!("flag warlockd dev --{key}"));
             let words = comment.split(|character: char| !character.is_ascii_lowercase());
             let words: BTreeSet<String> = words.map(|word| format!("\"{word}\"")).collect();
             if value != "\"\"" && words.contains(value) {

@@ -21,7 +21,10 @@ pub const REQUEST_TIMEOUT_MS: &str = "60000";
 
 /// The recording nodes have clocks this far ahead. A lock lasts ten years at most, and would
 /// otherwise expire while the record is in use.
-const CLOCK_AHEAD_S: i64 = 70 * 365 * 24 * 60 * 60;
+pub(super) const CLOCK_AHEAD_S: i64 = 70 * 365 * 24 * 60 * 60;
+/// The `backend.program` of those nodes. It runs on the real clock, because its allocator does not
+/// start under libfaketime.
+pub(super) const SIDE_SERVER: &str = "\"env -u LD_PRELOAD redis-server\"";
 
 /// What the operator does for each part, from feature version 2 on. The second part leaves the
 /// replacement of the certificate authority unfinished, so that the cluster has two.
@@ -239,9 +242,7 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
 
 /// Returns the cluster, and the clock of its first node.
 pub(super) fn start(release: &Release, backend: &str, nodes: u16) -> (Cluster, WallClock) {
-    // The side server runs on the real clock: its allocator does not start under libfaketime.
-    let side_server = "\"env -u LD_PRELOAD redis-server\"";
-    let builder = cluster(release, backend).set("backend.program", side_server);
+    let builder = cluster(release, backend).set("backend.program", SIDE_SERVER);
     let mut cluster = builder.nodes(nodes).programs(&release.programs()).prepare();
     let mut clocks = Vec::new();
     for node in &mut cluster.nodes {
@@ -253,7 +254,7 @@ pub(super) fn start(release: &Release, backend: &str, nodes: u16) -> (Cluster, W
     (cluster, clocks.swap_remove(0))
 }
 
-fn set_clock(node: &mut Node, ahead_s: i64) -> WallClock {
+pub(super) fn set_clock(node: &mut Node, ahead_s: i64) -> WallClock {
     let clock = WallClock::of(node);
     clock.set(ahead_s);
     node.wrap(clock.environment());

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -13,11 +13,13 @@ use std::time::UNIX_EPOCH;
 use serde_json::Value as Json;
 
 use super::names::add_json;
-use super::{Release, data};
+use super::{Release, add_fixed_addresses, data, fixed_address};
 use crate::{Cluster, Finished, Process, Programs, WallClock, eventually, run_ok};
 
 /// The settings file of a machine.
 pub const SETTINGS: &str = "etc/warlock/warlock.toml";
+/// The command that has founded the recorded cluster.
+pub const INIT: &str = "init --etcd --gateway --uses 2 --ttl 365d";
 /// The command that has created the recorded file `app.credentials`.
 pub const USER_ADD: &str = "user add app --prefix app: --out app.credentials";
 
@@ -41,16 +43,14 @@ impl Machines {
         let cluster = Cluster::builder().nodes(4).with_network().prepare();
         let mut machines = Self { clock: WallClock::of(cluster.node(1)), cluster };
         let installed = machines.install(programs);
+        add_fixed_addresses(&machines.cluster);
         for id in 1..=4 {
-            let mut ip = machines.cluster.network().command(id, Path::new("ip"));
-            ip.args(["address", "add", &format!("{}/24", address(id)), "dev", "eth0"]);
-            assert!(ip.status().is_ok_and(|it| it.success()), "{ip:?}");
             let settings = machines.root(id).join(SETTINGS);
             fs::create_dir_all(settings.with_file_name(""))
                 .and_then(|()| fs::copy(release.path("warlock.toml"), &settings))
                 .expect("a file can be copied");
             let node = machines.cluster.node_mut(id);
-            (node.settings, node.client) = (settings, SocketAddr::from((address(id), 6379)));
+            (node.settings, node.client) = (settings, SocketAddr::from((fixed_address(id), 6379)));
             node.install(&installed, &[]);
         }
         machines
@@ -77,7 +77,7 @@ impl Machines {
     /// If it fails.
     #[track_caller]
     pub fn enrol(&self, id: u16, line: &str) -> Json {
-        let said = self.done(id, &format!("--json {line} --advertise {}", address(id)));
+        let said = self.done(id, &format!("--json {line} --advertise {}", fixed_address(id)));
         serde_json::from_str(&said).expect("it prints only JSON")
     }
 
@@ -153,7 +153,7 @@ pub fn names(founded: &Json, joined: &Json) -> BTreeSet<String> {
 /// Two machines form a cluster, and its token admits one more.
 pub(super) fn record(release: &Release) {
     let mut machines = Machines::new(release, &release.programs());
-    let founded = machines.enrol(1, "init --etcd --gateway --uses 2 --ttl 365d");
+    let founded = machines.enrol(1, INIT);
     let token = founded["token"].as_str().expect("init prints a token");
     machines.start(1);
     machines.done(1, "wait-ready");
@@ -173,11 +173,6 @@ pub(super) fn record(release: &Release) {
     let files = ["m1", "m2", "app.credentials", "token", "date"];
     data::pack(release, "enrolment", machines.cluster.directory(), &files);
     release.write_list("enrolment.list", names(&founded, &joined));
-}
-
-/// An address from the block for tests of networks (RFC 2544), which only these machines reach.
-fn address(id: u16) -> Ipv4Addr {
-    Ipv4Addr::new(198, 19, 0, u8::try_from(id).expect("there are four machines"))
 }
 
 fn now_s() -> i64 {

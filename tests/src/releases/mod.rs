@@ -1,4 +1,5 @@
-//! Records what each release offered and stored, for the tests of the compatibility promises.
+//! Records the interfaces of the last release and the data of every release, for the tests of
+//! the compatibility promises.
 //!
 //! The records are in `tests/releases/COMMIT/`. `docs/internals/releases.md` describes them.
 
@@ -9,6 +10,7 @@ pub mod enrolment;
 pub mod etcd;
 pub mod flush;
 pub mod http;
+mod manual;
 pub mod names;
 pub mod replies;
 pub mod rust;
@@ -17,10 +19,12 @@ mod sources;
 pub mod state;
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use crate::Programs;
+use self::manual::Manual;
 use crate::programs::root;
+use crate::{Cluster, Programs};
 
 /// The environment of a node with `cluster.upgrade = "manual"`.
 pub const MANUAL_UPGRADE: &[(&str, &str)] = &[("WARLOCK_CLUSTER_UPGRADE", "manual")];
@@ -42,7 +46,7 @@ impl Release {
     /// The newest release.
     #[must_use]
     pub fn last() -> Self {
-        Self::at("4d77d2ff")
+        Self::at("4dc6109c")
     }
 
     /// The releases that support this feature version.
@@ -58,11 +62,7 @@ impl Release {
     }
 
     /// Every release that has a directory in `tests/releases/`.
-    ///
-    /// # Panics
-    /// If there is none.
-    #[must_use]
-    pub fn all() -> Vec<Self> {
+    fn all() -> Vec<Self> {
         let entries = fs::read_dir(records()).expect("tests/releases can be read").flatten();
         let mut releases: Vec<Self> = entries
             .filter(|entry| entry.path().is_dir())
@@ -85,6 +85,7 @@ impl Release {
             "e897b023" => Some(2),
             "585a555a" => Some(3),
             "4d77d2ff" => Some(4),
+            "4dc6109c" => Some(5),
             commit => panic!("add {commit} to Release::feature_version"),
         }
     }
@@ -116,7 +117,8 @@ impl Release {
         build::programs(&self.commit)
     }
 
-    /// Writes the lists of names and replies, and copies the shipped settings file.
+    /// Writes the names and replies that the user manual shows, and copies the shipped settings
+    /// file.
     ///
     /// # Panics
     /// If the programs of the release do not reproduce what was recorded.
@@ -126,8 +128,9 @@ impl Release {
         // A name that appears only at some moments is not part of the list.
         let [first, second] = [(); 2].map(|()| names::collect(&programs, sources.path(), &[]));
         let lasting = first.intersection(&second).filter(|name| !names::is_momentary(name));
-        self.write_list("names.list", lasting);
-        let replies = replies::record(&programs);
+        let manual = Manual::read(sources.path(), &programs, &first);
+        self.write_list("names.list", lasting.filter(|name| manual.promises(name)));
+        let replies = replies::record(&programs, &manual);
         let differences = replies::replay(&programs, &replies);
         assert!(differences.is_empty(), "mark these with ~ in the conversation: {differences:#?}");
         self.write_list("replies.list", &replies);
@@ -177,27 +180,6 @@ impl Release {
         self.write_list("rust.list", rust::record(sources.path()));
     }
 
-    /// Removes the losses that `exceptions.list` allows for this release from `lost`. Each loss
-    /// starts with its name.
-    ///
-    /// # Panics
-    /// If an exception has no reason.
-    #[must_use]
-    pub fn without_exceptions(&self, mut lost: Vec<String>) -> Vec<String> {
-        for line in read_list(&records().join("exceptions.list")) {
-            let fields: Vec<&str> = line.splitn(3, " | ").collect();
-            let [commit, name, _reason] = fields[..] else {
-                panic!("exceptions.list: write `COMMIT | NAME | REASON`, not `{line}`");
-            };
-            let is_excepted = |loss: &str| {
-                loss.strip_prefix(name)
-                    .is_some_and(|rest| rest.is_empty() || rest.starts_with(": "))
-            };
-            lost.retain(|loss| commit != self.commit || !is_excepted(loss));
-        }
-        lost
-    }
-
     fn write_list(&self, name: &str, lines: impl IntoIterator<Item = impl AsRef<str>>) {
         let mut text =
             format!("# Recorded from {} by warlock-releases. Do not edit.\n", self.commit);
@@ -208,6 +190,20 @@ impl Release {
         fs::create_dir_all(path.parent().expect("a record is in a directory"))
             .and_then(|()| fs::write(&path, text))
             .expect("a record can be written");
+    }
+}
+
+/// The address of a node in every record. It is from the block for tests of networks (RFC 2544).
+fn fixed_address(id: u16) -> Ipv4Addr {
+    Ipv4Addr::new(198, 19, 0, u8::try_from(id).expect("a record has few nodes"))
+}
+
+/// Gives each node its [`fixed_address`], which only the network of this cluster reaches.
+fn add_fixed_addresses(cluster: &Cluster) {
+    for node in &cluster.nodes {
+        let mut ip = cluster.network().command(node.id, Path::new("ip"));
+        ip.args(["address", "add", &format!("{}/24", fixed_address(node.id)), "dev", "eth0"]);
+        assert!(ip.status().is_ok_and(|it| it.success()), "{ip:?}");
     }
 }
 

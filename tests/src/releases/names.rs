@@ -20,9 +20,8 @@ pub fn collect(programs: &Programs, tree: &Path, earlier: &[String]) -> BTreeSet
     command_line::collect(programs, tree, earlier, &mut names);
     server::collect(programs, &sources::routes(tree), &mut names);
     server::collect_security(programs, &mut names);
-    if names.contains("command etcd.txn") {
-        server::collect_etcd(programs, &mut names);
-    }
+    server::collect_undo(programs, &mut names);
+    server::collect_etcd(programs, &mut names);
     sources::collect(tree, &mut names);
     names
 }

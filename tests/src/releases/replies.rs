@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value as Json, json};
 use warlock_resp::{Value, encode_request};
 
+use super::manual::Manual;
 use super::server::elements;
 use super::{read_list, records};
 use crate::{Client, Cluster, Node, Programs, text};
@@ -31,12 +32,12 @@ struct Talk {
 /// Records the steps that `programs` support.
 ///
 /// # Panics
-/// If they have a command that the conversation does not mention.
-#[must_use]
-pub fn record(programs: &Programs) -> Vec<String> {
+/// If the conversation leaves out a command that the manual promises.
+pub(super) fn record(programs: &Programs, manual: &Manual) -> Vec<String> {
     let lines = read_list(&records().join("conversation.list"));
     let cluster = Cluster::builder().nodes(1).programs(programs).start();
-    let unmentioned = unmentioned_commands(cluster.node(1), &lines);
+    let mut unmentioned = unmentioned_commands(cluster.node(1), &lines);
+    unmentioned.retain(|name| manual.promises(&format!("command {name}")));
     assert!(unmentioned.is_empty(), "add these to conversation.list: {unmentioned:?}");
     let mut recorded: Vec<String> =
         lines.into_iter().filter(|it| !it.starts_with("skip ")).collect();

@@ -16,8 +16,8 @@ use super::records;
 use crate::machine::run_ok;
 use crate::programs::{build_report, cargo, target};
 
-/// The crates with a promised interface.
-const CRATES: [&str; 3] = ["warlock_client", "warlock_resp", "warlock_store"];
+/// The client, and the crate that defines some of the types that it exports.
+const CRATES: [&str; 2] = ["warlock_client", "warlock_resp"];
 /// Libraries whose types appear in those interfaces.
 const LIBRARIES: [&str; 2] = ["bytes", "tokio"];
 
@@ -30,11 +30,6 @@ pub(super) fn record(sources: &Path) -> Vec<String> {
     command.env("RUSTC_BOOTSTRAP", CRATES.join(","));
     command.env("RUSTDOCFLAGS", "-Z unstable-options --output-format json");
     command.args(["doc", "--locked", "--no-deps", "--lib"]);
-    // The client of release 0.2.0 does not compile on its own without this feature.
-    let manifest = fs::read_to_string(sources.join("crates/warlock-client/Cargo.toml"));
-    if manifest.is_ok_and(|text| text.contains("percent-encoding")) {
-        command.args(["--features", "percent-encoding/alloc"]);
-    }
     for name in CRATES {
         command.args(["--package", &name.replace('_', "-")]);
     }
@@ -70,9 +65,7 @@ pub fn lost(recorded: &[String]) -> Vec<String> {
 fn compile(items: &[(&str, &str)], externs: &[String]) -> BTreeMap<usize, String> {
     let directory = TempDir::new().expect("a directory can be made");
     let lines = items.iter().map(|(_, code)| format!("const _: () = {{ {code} }};\n"));
-    // A type that `warlock_store` exports again may be recorded under the crate that defines it.
-    let alias = "use warlock_store as warlock_data;\n";
-    fs::write(directory.path().join("uses.rs"), lines.collect::<String>() + alias)
+    fs::write(directory.path().join("uses.rs"), lines.collect::<String>())
         .expect("a file can be written");
     let output = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
         .args(["--edition=2024", "--crate-type=lib", "--emit=metadata", "--cap-lints=allow"])

@@ -12,12 +12,13 @@ use crate::{Client, Cluster, Node, Programs, eventually, text};
 
 /// Calls of `warlock-admin --json`: the node asked, the exit code, and the arguments. Nodes 1 to 3
 /// are voters, node 1 is the master, and node 4 waits to join. `PEERn` is the peer address of node
-/// n. A call is recorded only if it gives this exit code, so a release may lack any of them.
+/// n. A call is recorded only if it gives this exit code.
 const CALLS: &[(u16, i32, &str)] = &[
     (1, 0, "wait-ready"),
     (1, 0, "status"),
     (2, 0, "members"),
     (2, 0, "check"),
+    (2, 0, "check --can-stop"),
     (2, 0, "digest"),
     (2, 0, "version"),
     (2, 0, "exec GET key"),
@@ -90,6 +91,10 @@ const CALLS_FOR_SECURITY: &[(u16, i32, &str)] = &[
     (1, 0, "--credentials admin.credentials cert rotate-ca"),
 ];
 
+/// Calls on a cluster with one node that has executed a `FLUSHALL` in the slot `SLOT`.
+const CALLS_FOR_UNDO: &[(u16, i32, &str)] =
+    &[(1, 0, "undo --config n1/warlock.toml"), (1, 0, "undo SLOT --config n1/warlock.toml --yes")];
+
 /// An RDB file without keys and without a checksum.
 const EMPTY_RDB: &[u8] = b"REDIS0009\xff\0\0\0\0\0\0\0\0";
 
@@ -107,9 +112,9 @@ pub(super) fn collect(
         if status.contains("lease_ms_left") { Ok(()) } else { Err(status) }
     });
     add_state(&mut client);
-    // Rates are reported after the first second. A release without a history refuses the command.
+    // Rates are reported after the first second.
     eventually("the master has measured its rates", || {
-        let history = text(&client.call(&["WARLOCK", "HISTORY"]).expect("the node answers"));
+        let history = client.text(&["WARLOCK", "HISTORY"]);
         if history.contains("[]") { Err(history) } else { Ok(()) }
     });
     client.ok(&["HELLO", "3"]);
@@ -157,6 +162,24 @@ pub(super) fn collect_security(programs: &Programs, names: &mut BTreeSet<String>
     add_calls(programs, &cluster, CALLS_FOR_SECURITY, "", names);
 }
 
+/// Adds the results of [`CALLS_FOR_UNDO`].
+pub(super) fn collect_undo(programs: &Programs, names: &mut BTreeSet<String>) {
+    let cluster = Cluster::builder().nodes(1).programs(programs).start();
+    let mut client = cluster.node(1).connect();
+    client.ok(&["SET", "key", "value"]);
+    client.ok(&["FLUSHALL"]);
+    flush_slot(cluster.node(1));
+    add_calls(programs, &cluster, CALLS_FOR_UNDO, "", names);
+}
+
+/// The slot of the flush that a node lists.
+fn flush_slot(node: &Node) -> u64 {
+    eventually("the node lists the flush", || {
+        let reach = node.status()?["rollback"].take();
+        reach["flushes"][0]["slot"].as_u64().ok_or_else(|| reach.to_string())
+    })
+}
+
 /// Adds the metrics and the status of a node that serves the etcd API.
 pub(super) fn collect_etcd(programs: &Programs, names: &mut BTreeSet<String>) {
     let cluster = Cluster::builder().nodes(1).programs(programs).with_etcd().start();
@@ -190,10 +213,10 @@ fn await_members(cluster: &Cluster) {
     });
 }
 
-/// Gives the cluster something to report. A release that has no locks refuses those commands.
+/// Gives the cluster something to report.
 fn add_state(client: &mut Client) {
     client.ok(&["SET", "key", "value", "EX", "3600"]);
-    let mut call = |words: &[&str]| text(&client.call(words).expect("the node answers"));
+    let mut call = |words: &[&str]| client.text(words);
     let session = call(&["SESSION.OPEN", "3600000", "NAME", "session"]);
     call(&["LOCK.ACQUIRE", "held", "holder", "PX", "3600000", "SESSION", &session]);
     call(&["LOCK.ACQUIRE", "held", "waiter", "PX", "3600000", "QUEUE", "0"]);
@@ -260,7 +283,7 @@ fn add_fields(node: &Node, names: &mut BTreeSet<String>) {
     for part in ask("CLIENT INFO").split(' ').filter_map(|part| part.split_once('=')) {
         names.insert(format!("field CLIENT INFO: {}", part.0));
     }
-    for subcommand in ["STATUS", "MEMBERS", "MEMBERSHIP", "OVERVIEW", "HISTORY", "USAGE"] {
+    for subcommand in ["STATUS", "MEMBERSHIP", "OVERVIEW", "HISTORY", "USAGE"] {
         let command = format!("WARLOCK {subcommand}");
         let json = serde_json::from_str(&ask(&command)).unwrap_or(Json::Null);
         add_json(&format!("json {command}: $"), &json, names);
@@ -295,13 +318,21 @@ fn add_calls(
     names: &mut BTreeSet<String>,
 ) {
     for &(id, code, arguments) in calls {
-        let words = cluster.nodes.iter().fold(arguments.to_owned(), |words, node| {
+        let mut words = cluster.nodes.iter().fold(arguments.to_owned(), |words, node| {
             words.replace(&format!("PEER{}", node.id), &node.peer.to_string())
         });
+        if words.contains("SLOT") {
+            words = words.replace("SLOT", &flush_slot(cluster.node(id)).to_string());
+        }
         let mut command = Command::new(&programs.admin);
         command.env("WARLOCK_ADDR", cluster.node(id).client.to_string());
         command.current_dir(cluster.directory()).arg("--json").args(words.split(' '));
-        let output = command.output().expect("warlock-admin starts");
+        // The master shows a new member as up a moment before it counts it as reachable.
+        let output = eventually("the master reaches the nodes of the call", || {
+            let output = command.output().expect("warlock-admin starts");
+            let said = String::from_utf8_lossy(&output.stderr).into_owned();
+            if code == 0 && said.contains("node-unreachable") { Err(said) } else { Ok(output) }
+        });
         if output.status.code() != Some(code) {
             #[expect(clippy::print_stderr, reason = "it explains a name that is missing")]
             {

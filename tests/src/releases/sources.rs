@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// The crates that write replies. A release may lack some of them.
+/// The crates that write replies.
 const REPLYING: &[&str] =
     &["daemon", "data", "keyspace", "node", "resp", "runtime", "server", "settings", "store"];
 /// Files and directories that hold test code.

@@ -20,7 +20,7 @@ use crate::{Client, Node, PATIENCE, eventually, text};
 /// 2200-01-01 in Unix seconds.
 const DATE: &str = "7258118400";
 /// Nine years in milliseconds. Locks and sessions last ten at most.
-const LONG_MS: &str = "283824000000";
+pub(super) const LONG_MS: &str = "283824000000";
 /// A time to live is shown in whole years.
 const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
 /// Elements of a large value: enough for a tree of several nodes.
@@ -80,14 +80,15 @@ const VERSION_2_QUESTIONS: [&str; 2] = [
 /// Commands of feature version 3, for every back end.
 const VERSION_3_COMMANDS: &str = "CONFIG SET etcd-history-bytes 9mb";
 
+/// Commands of feature version 5, for every back end.
+const VERSION_5_COMMANDS: &str = "CONFIG SET clock-free-reads yes";
+
 /// Selects the kinds of state that are written and described.
 #[derive(Clone, Copy, Debug)]
 pub struct Kinds {
     /// Includes what the back end `redis` refuses.
     is_native: bool,
-    has_version_2: bool,
-    has_version_3: bool,
-    has_version_4: bool,
+    feature_version: u32,
 }
 
 impl Kinds {
@@ -96,40 +97,43 @@ impl Kinds {
     pub fn of(release: &Release, backend: &str) -> Self {
         Self {
             is_native: backend != "redis",
-            has_version_2: release.feature_version() >= Some(2),
-            has_version_3: release.feature_version() >= Some(3),
-            has_version_4: release.feature_version() >= Some(4),
+            feature_version: release.feature_version().unwrap_or(0),
         }
     }
 
     /// Whether there are users, certificates, apps and Yjs documents.
     #[must_use]
     pub const fn has_version_2(self) -> bool {
-        self.has_version_2
+        self.feature_version >= 2
     }
 
     /// Whether there are etcd keys and leases, stored tokens and compact forms.
     #[must_use]
     pub const fn has_version_3(self) -> bool {
-        self.has_version_3
+        self.feature_version >= 3
     }
 
     /// Whether there are locks without a queue, and feeds and leases that belong to a user.
     #[must_use]
     pub const fn has_version_4(self) -> bool {
-        self.has_version_4
+        self.feature_version >= 4
+    }
+
+    /// Whether there is the setting `clock-free-reads`.
+    const fn has_version_5(self) -> bool {
+        self.feature_version >= 5
     }
 
     /// Whether there are quotas.
     #[must_use]
     pub const fn has_quotas(self) -> bool {
-        self.has_version_4 && self.is_native
+        self.has_version_4() && self.is_native
     }
 
     /// Whether there are feeds, shared objects and the registry.
     #[must_use]
     pub const fn has_feeds(self) -> bool {
-        self.has_version_2 && self.is_native
+        self.has_version_2() && self.is_native
     }
 }
 
@@ -144,9 +148,10 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
     let scripts = [
         Some(COMMANDS),
         kinds.is_native.then_some(NATIVE_COMMANDS),
-        kinds.has_version_2.then_some(VERSION_2_COMMANDS),
+        kinds.has_version_2().then_some(VERSION_2_COMMANDS),
         kinds.has_feeds().then_some(VERSION_2_NATIVE_COMMANDS),
-        kinds.has_version_3.then_some(VERSION_3_COMMANDS),
+        kinds.has_version_3().then_some(VERSION_3_COMMANDS),
+        kinds.has_version_5().then_some(VERSION_5_COMMANDS),
     ];
     for command in scripts.iter().flatten().flat_map(|script| script.split([';', '\n'])) {
         let word = |word| match word {
@@ -163,17 +168,17 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
     let library =
         format!("#!lua name={part}\nredis.register_function('{part}', function() return 7 end)");
     client.ok(&["FUNCTION", "LOAD", &library]);
-    if kinds.has_version_2 {
+    if kinds.has_version_2() {
         users::fill(node, part);
     }
     if kinds.has_feeds() {
         objects::fill(&mut client, part);
     }
-    if kinds.has_version_3 {
+    if kinds.has_version_3() {
         compact::fill(&mut client, part, kinds);
         etcd::fill(&mut client, part);
     }
-    if kinds.has_version_4 {
+    if kinds.has_version_4() {
         tenants::fill(node, part, kinds);
     }
 }
@@ -273,7 +278,7 @@ pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
         let script = format!("return redis.sha1hex(\"return '{part}'\")");
         questions.push(format!("EVALSHA {} 0", client.text(&["EVAL", &script, "0"])));
     }
-    if kinds.has_version_2 {
+    if kinds.has_version_2() {
         questions.extend(VERSION_2_QUESTIONS.map(str::to_owned));
         lines.insert("ACL LIST".to_owned(), client.text(&["ACL", "LIST"]));
         lines.extend(parts.iter().flat_map(|part| users::contents(node, part)));
@@ -282,14 +287,17 @@ pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
         questions.push("FEED.LIST".to_owned());
         lines.extend(parts.iter().flat_map(|part| objects::contents(&mut client, part)));
     }
-    if kinds.has_version_3 {
+    if kinds.has_version_3() {
         questions.push("CONFIG GET etcd-history-bytes".to_owned());
         lines.extend(parts.iter().flat_map(|part| etcd::contents(&mut client, part)));
     }
-    if kinds.has_version_4 {
+    if kinds.has_version_4() {
         questions.push("CONFIG GET batch-budget etcd-renew-by-address".to_owned());
         questions.push("WARLOCK QUOTA LIST".to_owned());
         lines.extend(parts.iter().flat_map(|part| tenants::contents(&mut client, part)));
+    }
+    if kinds.has_version_5() {
+        questions.push("CONFIG GET clock-free-reads".to_owned());
     }
     let sessions = client.ok(&["SESSION.LIST"]);
     questions.extend(elements(&sessions).iter().map(|id| format!("SESSION.INFO {}", text(id))));
@@ -316,7 +324,7 @@ fn describe_key(client: &mut Client, key: &str, kinds: Kinds) -> String {
         let number = |reply: Value| text(elements(&reply).first().unwrap_or(&reply)).parse::<i64>();
         let (date, left) = (number(client.ok(date)), number(client.ok(left)));
         // Release 0.1.0 turns the dates of fields, and of keys on `redis`, into times to live.
-        let keeps_date = kinds.has_version_2 || (kinds.is_native && what == "key");
+        let keeps_date = kinds.has_version_2() || (kinds.is_native && what == "key");
         if keeps_date && date == format!("{DATE}000").parse() {
             description.push_str(&format!(", {what} expires at {DATE}"));
         } else if left != Ok(-1) {
