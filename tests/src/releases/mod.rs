@@ -5,11 +5,13 @@
 
 mod build;
 mod command_line;
+pub mod crash;
 pub mod data;
 pub mod enrolment;
 pub mod etcd;
 pub mod flush;
 pub mod http;
+mod log_end;
 mod manual;
 pub mod names;
 pub mod replies;
