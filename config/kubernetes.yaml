@@ -83,7 +83,7 @@ spec:
             topologyKey: kubernetes.io/hostname
       containers:
         - name: warlockd
-          image: warlock:0.5.0
+          image: warlock:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

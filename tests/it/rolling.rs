@@ -1,22 +1,20 @@
-//! Clusters in which the real programs of a release and the current ones work together. The first
-//! test that runs builds the release from git.
-//!
-//! The release may have the same feature version as the current programs. Tests ask
-//! [`version_rises`] what to expect.
+//! Clusters in which the real programs of the last release and the current ones work together. The
+//! first test that runs builds the release from git.
 
 mod admin;
 mod clients;
 mod contenders;
 mod feature_version;
+mod floor;
 mod redis_cli;
 mod security;
 mod tls_and_leases;
 mod upgrade;
 mod workers;
 
+use std::fs;
 use std::process::{Command, Output};
 use std::time::Duration;
-use std::{env, fs};
 
 use serde_json::Value as Json;
 use warlock_tests::releases::state::Kinds;
@@ -25,6 +23,9 @@ use warlock_tests::{Builder, Cluster, Node, Programs, eventually};
 
 /// The feature version that the current programs support.
 const NEWEST: u32 = warlock_store::FEATURE_VERSION;
+
+/// The feature version of the last release.
+const OLD: u32 = warlock_store::FEATURE_FLOOR;
 
 /// The pause of a client between two requests, which leaves the processors to the nodes.
 const PACE: Duration = Duration::from_millis(20);
@@ -43,7 +44,7 @@ enum Version {
 impl Version {
     fn programs(self) -> Programs {
         match self {
-            Self::Old => old_release().programs(),
+            Self::Old => Release::last().programs(),
             Self::New | Self::Manual => Programs::current(),
         }
     }
@@ -76,20 +77,6 @@ impl Version {
     }
 }
 
-/// The last release, unless `scripts/stages/test-releases --from` has chosen another.
-fn old_release() -> Release {
-    env::var("WARLOCK_TEST_RELEASE").map_or_else(|_| Release::last(), |it| Release::at(&it))
-}
-
-fn old_feature_version() -> u32 {
-    old_release().feature_version().expect("the first release has no rolling upgrade")
-}
-
-/// Whether the current programs have a feature version that the old release lacks.
-fn version_rises() -> bool {
-    old_feature_version() < NEWEST
-}
-
 /// Three nodes of the old release.
 fn old_cluster(backend: &str) -> Builder {
     Cluster::builder()
@@ -115,10 +102,9 @@ fn mixed_cluster() -> Cluster {
     cluster
 }
 
-/// The kinds of state that a [`mixed_cluster`] can hold. Release 0.1.0 cannot start on `disk` from
-/// a snapshot with field expiry, so it gets the state of `redis`, which has none.
+/// The kinds of state that a [`mixed_cluster`] can hold.
 fn mixed_kinds() -> Kinds {
-    Kinds::of(&old_release(), if old_feature_version() == 1 { "redis" } else { "disk" })
+    Kinds::of(&Release::last(), "disk")
 }
 
 /// Stops a node and starts it with another version, as an operator does.

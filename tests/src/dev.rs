@@ -24,7 +24,6 @@ pub struct DevCluster {
     pub base_port: u16,
     process: Option<Process>,
     output: PathBuf,
-    log: PathBuf,
     _directory: TempDir,
     _ports: Reserved,
     _machine: Machine,
@@ -45,14 +44,13 @@ impl DevCluster {
         without_settings(&mut command).env("TMPDIR", directory.path());
         let dev = Dev::start(&mut command, arguments, directory.path(), PATIENCE);
         let Dev { process, ready, output, ports } = dev.unwrap_or_else(|error| panic!("{error}"));
-        let (base_port, log) = (ports.number, process.log().to_owned());
+        let base_port = ports.number;
         let process = Some(process.into());
         Self {
             ready,
             base_port,
             process,
             output,
-            log,
             _directory: directory,
             _ports: ports,
             _machine: machine,
@@ -63,12 +61,6 @@ impl DevCluster {
     #[must_use]
     pub fn output(&self) -> String {
         read(&self.output)
-    }
-
-    /// Everything on its standard output and its standard error so far.
-    #[must_use]
-    pub fn all_output(&self) -> String {
-        format!("{}\n{}", read(&self.output), read(&self.log))
     }
 
     /// Sends Ctrl-C and returns how it ended.

@@ -13,6 +13,7 @@ mod scripts;
 mod structure;
 mod text;
 mod tokens;
+mod versions;
 
 use std::fmt;
 use std::fs;

@@ -30,7 +30,6 @@ const STATUSES: &[(StatusCode, &[ErrorCode])] = &[
             ErrorCode::ClusterDown,
             ErrorCode::Loading,
             ErrorCode::OutOfMemory,
-            ErrorCode::Busy,
             ErrorCode::Unblocked,
             ErrorCode::TooManyClients,
             ErrorCode::ClusterBusy,
@@ -180,13 +179,6 @@ impl Problem {
     #[must_use]
     pub fn with_member(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.extras.get_or_insert_default().members.insert(name.to_owned(), value.into());
-        self
-    }
-
-    /// Sets a header of the response.
-    #[must_use]
-    pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
-        self.extras.get_or_insert_default().headers.push((name, value));
         self
     }
 

@@ -126,9 +126,8 @@ impl Client {
     /// fails, the learned addresses are tried along with the given ones, under the same login and
     /// TLS. One that cannot be reached delays the others by 50 ms.
     ///
-    /// Nothing is learned over a Unix socket, from a node with `client.role = "master"`, or from
-    /// release 0.1.0. A password that was given for a loopback address is sent to other machines
-    /// only under TLS.
+    /// Nothing is learned over a Unix socket, or from a node with `client.role = "master"`. A
+    /// password that was given for a loopback address is sent to other machines only under TLS.
     #[must_use]
     pub fn with_discovery(self, is_on: bool) -> Self {
         Self::of_dialer(Dialer { members: is_on.then(Arc::default), ..self.dialer() })

@@ -19,11 +19,8 @@ pub(crate) const LIBRARY: &str = "warlock-client";
 #[derive(Clone, Debug)]
 pub struct Identity {
     node: u64,
-    /// Release 0.1.0 does not report it.
+    /// `None` while the node belongs to no cluster.
     cluster: Option<String>,
-    /// The random ids of the members' data directories. The first release has none, and gives the
-    /// peer addresses.
-    members: Vec<String>,
 }
 
 /// The cluster that a group of clients belongs to: the first one that any of them has reached.
@@ -57,29 +54,20 @@ impl Identity {
     pub fn from_reply(reply: &Value) -> Option<Self> {
         let Value::Bulk(text) = reply else { return Self::from_hello(reply) };
         let json: Json = serde_json::from_slice(text).ok()?;
-        let text = |value: &Json| value.as_str().map(str::to_owned);
-        let mark = |member: &Json| text(&member["incarnation"]).or_else(|| text(&member["peer"]));
-        Some(Self {
-            node: json["node"].as_u64()?,
-            cluster: text(&json["cluster_id"]),
-            members: json["members"].as_array()?.iter().filter_map(mark).collect(),
-        })
+        let cluster = json["cluster_id"].as_str().map(str::to_owned);
+        Some(Self { node: json["node"].as_u64()?, cluster })
     }
 
-    /// Whether both nodes belong to the same cluster, whatever its name is. If one of them does not
-    /// report the cluster's id, they must have a member in common.
+    /// Whether both nodes belong to the same cluster, whatever its name is.
     #[must_use]
     pub fn shares_cluster(&self, other: &Self) -> bool {
-        match (&self.cluster, &other.cluster) {
-            (Some(own), Some(theirs)) => own == theirs,
-            _ => self.members.iter().any(|member| other.members.contains(member)),
-        }
+        self.has_cluster() && self.cluster == other.cluster
     }
 
     /// Whether the node knows of a cluster that it belongs to.
     #[must_use]
     pub const fn has_cluster(&self) -> bool {
-        !self.members.is_empty()
+        self.cluster.is_some()
     }
 
     pub(crate) fn question() -> Command {
@@ -96,11 +84,8 @@ impl Identity {
         field(reply, "user")
     }
 
-    /// The reply to the open question names no members: the cluster's id stands for them.
     fn from_hello(reply: &Value) -> Option<Self> {
-        let cluster: Option<String> = field(reply, "cluster_id");
-        let members = Vec::from_iter(cluster.clone());
-        Some(Self { node: field(reply, "node")?, cluster, members })
+        Some(Self { node: field(reply, "node")?, cluster: field(reply, "cluster_id") })
     }
 }
 
@@ -113,7 +98,7 @@ impl Home {
     /// error is a text for people.
     pub(crate) fn admit(&self, reply: &Value, node: Option<u64>) -> Result<Admission, String> {
         let mut home = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (known, found) = match (&mut *home, Identity::from_reply(reply)) {
+        let (known, found) = match (&*home, Identity::from_reply(reply)) {
             (Some(known), Some(found)) => (known, found),
             (Some(_), None) => return Err("it is not a Warlock node".to_owned()),
             (None, Some(found)) if !found.has_cluster() => return Ok(Admission::Provisional),
@@ -130,11 +115,6 @@ impl Home {
         if let Some(node) = node.filter(|node| *node != found.node) {
             return Err(format!("it is n{}, and not n{node}", found.node));
         }
-        // The members are replaced over time.
-        if found.has_cluster() {
-            known.members = found.members;
-        }
-        known.cluster = known.cluster.take().or(found.cluster);
         Ok(Admission::Member(found.node))
     }
 }
@@ -146,44 +126,31 @@ mod tests {
     use super::Admission::{Member, Provisional};
     use super::*;
 
-    fn reply(node: u64, cluster: Option<&str>, members: &str) -> Value {
-        let members: Vec<Json> =
-            members.chars().map(|it| json!({ "peer": "same:7379", "incarnation": it })).collect();
-        let json = json!({ "node": node, "cluster_id": cluster, "members": members });
+    fn reply(node: u64, cluster: Option<&str>) -> Value {
+        let json = json!({ "node": node, "cluster_id": cluster });
         Value::Bulk(json.to_string().into_bytes())
     }
 
     #[test]
-    fn the_id_decides_whatever_the_members_are() {
+    fn the_id_of_the_cluster_decides() {
         let home = Home::default();
-        assert_eq!(home.admit(&reply(1, Some("x"), "abc"), None), Ok(Member(1)));
-        assert!(home.admit(&reply(1, Some("y"), "abc"), None).unwrap_err().contains("another"));
-        assert_eq!(home.admit(&reply(4, Some("x"), "def"), None), Ok(Member(4)));
+        assert_eq!(home.admit(&reply(1, Some("x")), None), Ok(Member(1)));
+        assert!(home.admit(&reply(1, Some("y")), None).unwrap_err().contains("another"));
+        assert_eq!(home.admit(&reply(4, Some("x")), None), Ok(Member(4)));
         assert!(home.admit(&Value::Error("ERR unknown command".to_owned()), None).is_err());
-    }
-
-    #[test]
-    fn nodes_without_an_id_are_known_by_their_members_through_an_upgrade() {
-        let home = Home::default();
-        assert_eq!(home.admit(&reply(1, None, "abc"), None), Ok(Member(1)));
-        assert!(home.admit(&reply(1, None, "uvw"), None).is_err());
-        assert!(home.admit(&reply(1, Some("y"), "uvw"), None).is_err());
-        assert_eq!(home.admit(&reply(3, Some("x"), "cde"), None), Ok(Member(3)));
-        assert_eq!(home.admit(&reply(5, None, "efg"), None), Ok(Member(5)));
-        assert!(home.admit(&reply(5, Some("y"), "efg"), None).is_err(), "the id is remembered");
     }
 
     #[test]
     fn a_node_without_a_cluster_serves_only_a_client_without_one() {
         let home = Home::default();
-        assert_eq!(home.admit(&reply(1, None, ""), None), Ok(Provisional));
-        assert_eq!(home.admit(&reply(1, Some("x"), "a"), None), Ok(Member(1)));
-        assert!(home.admit(&reply(2, None, ""), None).is_err());
+        assert_eq!(home.admit(&reply(1, None), None), Ok(Provisional));
+        assert_eq!(home.admit(&reply(1, Some("x")), None), Ok(Member(1)));
+        assert!(home.admit(&reply(2, None), None).is_err());
     }
 
     #[test]
     fn another_node_of_the_cluster_is_not_the_one_meant() {
-        let (home, second) = (Home::default(), reply(2, Some("x"), "ab"));
+        let (home, second) = (Home::default(), reply(2, Some("x")));
         assert_eq!(home.admit(&second, None), Ok(Member(2)));
         assert_eq!(home.admit(&second, Some(2)), Ok(Member(2)));
         assert_eq!(home.admit(&second, Some(1)), Err("it is n2, and not n1".to_owned()));

@@ -1,7 +1,6 @@
 //! Requesting and holding a lock.
 
 mod hold_limit;
-mod key_lock;
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,9 +11,7 @@ use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
 
 use self::hold_limit::HoldLimit;
-use self::key_lock::KeyLock;
 use crate::claims::Token;
-use crate::client::Client;
 use crate::clock;
 use crate::command::Command;
 use crate::error::{Error, Loss};
@@ -27,23 +24,9 @@ use crate::session::Session;
 /// Each request is a contender of its own, also within one session: a task that requests a lock
 /// that it holds waits for itself. A request whose future is dropped gives up its queue position,
 /// and the lock if that was granted meanwhile.
-///
-/// The deprecated [`Lock::acquire`] returns this type too, for a lock that is already held. Only
-/// the deprecated methods apply to such a lock, and only the others apply to the lock of a session.
-#[derive(Clone)]
-#[must_use = "a session's lock needs `wait` or `try_acquire`; an acquired one is released on drop"]
-pub struct Lock(Kind);
-
-#[derive(Clone)]
-enum Kind {
-    Native(Native),
-    /// Clones share the lock, and the last one releases it.
-    Key(Arc<KeyLock>),
-}
-
-/// What a session asks the cluster for.
 #[derive(Clone, Debug)]
-struct Native {
+#[must_use = "a lock is requested by `wait` or `try_acquire`"]
+pub struct Lock {
     session: Session,
     name: Vec<u8>,
     others: Vec<Vec<u8>>,
@@ -83,28 +66,29 @@ struct Request {
 impl Lock {
     pub(crate) fn new(session: Session, name: &[u8], label: String) -> Self {
         let (name, others, mode) = (name.to_vec(), Vec::new(), Mode::Exclusive);
-        Self(Kind::Native(Native { session, name, others, mode, label, max_hold: None }))
+        Self { session, name, others, mode, label, max_hold: None }
     }
 
     /// Shares the lock with any number of other shared holders, as a read lock.
     pub fn shared(self) -> Self {
-        self.with(|native| native.mode = Mode::Shared)
+        Self { mode: Mode::Shared, ..self }
     }
 
     /// Allows up to `count` holders, as a semaphore. All must pass the same count, at least 1.
     pub fn permits(self, count: u32) -> Self {
-        self.with(|native| native.mode = Mode::Permits(count))
+        Self { mode: Mode::Permits(count), ..self }
     }
 
     /// Also locks `name`. All names are granted together, under one token and without deadlock.
-    pub fn also(self, name: impl AsRef<[u8]>) -> Self {
-        self.with(|native| native.others.push(name.as_ref().to_vec()))
+    pub fn also(mut self, name: impl AsRef<[u8]>) -> Self {
+        self.others.push(name.as_ref().to_vec());
+        self
     }
 
     /// Limits each hold, so that a holder that is stuck does not keep the lock for ever. After
     /// `limit` its guard is [lost](Guard::lost), and a tenth of the TTL later the lock is released.
     pub fn max_hold(self, limit: Duration) -> Self {
-        self.with(|native| native.max_hold = Some(limit))
+        Self { max_hold: Some(limit), ..self }
     }
 
     /// Takes the lock if that is possible now. `None`: others hold it, or wait for it.
@@ -114,11 +98,10 @@ impl Lock {
     /// [`Client::call`](crate::Client::call). If a request with an unknown outcome is granted
     /// later, the session releases the lock.
     pub async fn try_acquire(&self) -> Result<Option<Guard>, Error> {
-        let native = self.native()?;
-        let mut request = native.request();
-        let was_granted = request.ask(&native.command(&request, &[])).await?;
+        let mut request = self.request();
+        let was_granted = request.ask(&self.command(&request, &[])).await?;
         request.is_settled = !was_granted;
-        request.take().map(|token| request.into_guard(token, native.max_hold)).transpose()
+        request.take().map(|token| request.into_guard(token, self.max_hold)).transpose()
     }
 
     /// Waits in the queue for as long as the session lasts. The position survives node failures.
@@ -126,10 +109,9 @@ impl Lock {
     /// # Errors
     /// [`Error::Lost`] if the session is lost, [`Error::Server`] if the request is refused.
     pub async fn wait(&self) -> Result<Guard, Error> {
-        let native = self.native()?;
-        let request = native.request();
-        let token = request.wait(&native.command(&request, &["QUEUE", "0"])).await?;
-        request.into_guard(token, native.max_hold)
+        let request = self.request();
+        let token = request.wait(&self.command(&request, &["QUEUE", "0"])).await?;
+        request.into_guard(token, self.max_hold)
     }
 
     /// As [`wait`](Self::wait), for at most `limit`. `None`: it was not granted in that time, and
@@ -142,90 +124,6 @@ impl Lock {
         timeout(limit, self.wait()).await.ok().transpose()
     }
 
-    fn with(mut self, change: impl FnOnce(&mut Native)) -> Self {
-        if let Kind::Native(native) = &mut self.0 {
-            change(native);
-        }
-        self
-    }
-
-    const fn native(&self) -> Result<&Native, Error> {
-        match &self.0 {
-            Kind::Native(native) => Ok(native),
-            Kind::Key(_) => Err(Error::Usage("this needs a lock from Session::lock")),
-        }
-    }
-}
-
-/// The locks of the first release: plain keys with a TTL. They have no fencing token, and do not
-/// exclude the lock of a session that has the same name.
-impl Lock {
-    /// Tries to take the key `key` as a lock for `ttl`, which is rounded down to milliseconds.
-    /// Returns `None` if another client holds it. Dropping the lock releases it in the background.
-    ///
-    /// If the reply is lost, the request is repeated with the same token until the call timeout.
-    ///
-    /// # Errors
-    /// As for [`Client::call`]. After an unknown outcome the key may be set until its TTL ends.
-    ///
-    /// # Panics
-    /// If the TTL is below a millisecond, or the system has no source of random numbers.
-    #[deprecated(since = "0.2.0", note = "use `Session::lock` and `Lock::try_acquire`")]
-    pub async fn acquire(
-        client: &Client,
-        key: impl AsRef<[u8]>,
-        ttl: Duration,
-    ) -> Result<Option<Self>, Error> {
-        let lock = KeyLock::acquire(client, key, ttl).await?;
-        Ok(lock.map(|lock| Self(Kind::Key(Arc::new(lock)))))
-    }
-
-    /// How much longer the holder may rely on the lock: the TTL, counted from before the request
-    /// was sent, less 5 % and a millisecond. Zero for the lock of a session.
-    #[deprecated(since = "0.2.0", note = "use `Guard::remaining`")]
-    #[must_use]
-    pub fn remaining(&self) -> Duration {
-        self.key().map_or(Duration::ZERO, KeyLock::remaining)
-    }
-
-    /// Restarts the TTL. Returns `false` if the lock was lost; the work must then stop.
-    ///
-    /// # Errors
-    /// As for [`Client::call`]; [`remaining`](Self::remaining) is then still valid.
-    /// [`Error::Usage`] for the lock of a session.
-    #[deprecated(since = "0.2.0", note = "a `Session` renews its locks by itself")]
-    pub async fn extend(&mut self) -> Result<bool, Error> {
-        self.key()?.extend().await
-    }
-
-    /// Releases the lock; others can take it a millisecond later. Returns `false` if it was
-    /// already lost.
-    ///
-    /// # Errors
-    /// As for [`Client::call`]; the lock then ends with its TTL at the latest. [`Error::Usage`] for
-    /// the lock of a session.
-    #[deprecated(since = "0.2.0", note = "use `Guard::release`")]
-    pub async fn release(self) -> Result<bool, Error> {
-        self.key()?.release().await
-    }
-
-    /// Drops the lock without releasing it, so that it ends with its TTL.
-    #[deprecated(since = "0.2.0", note = "use `Session::lock`")]
-    pub fn forget(self) {
-        if let Ok(lock) = self.key() {
-            lock.forget();
-        }
-    }
-
-    fn key(&self) -> Result<&KeyLock, Error> {
-        match &self.0 {
-            Kind::Key(lock) => Ok(lock),
-            Kind::Native(_) => Err(Error::Usage("this needs a lock from Lock::acquire")),
-        }
-    }
-}
-
-impl Native {
     fn request(&self) -> Request {
         let owner = self.session.core.owner(&self.label);
         let fate = self.session.core.ledger.enter(&owner);
@@ -459,15 +357,6 @@ impl Drop for Request {
                 core.ledger.doubt.notify_one();
             }
         });
-    }
-}
-
-impl fmt::Debug for Lock {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            Kind::Native(native) => f.debug_tuple("Lock").field(native).finish(),
-            Kind::Key(lock) => lock.fmt(f),
-        }
     }
 }
 

@@ -218,5 +218,5 @@ fn ttl(client: &Client) -> Duration {
 /// Whether this error leaves the serial unused, so that an earlier attempt may still be executed.
 fn may_be_refusal(reply: &str) -> bool {
     let code = reply.split(' ').next();
-    matches!(code, Some("BUSY" | "MISMATCH" | "NOSCRIPT" | "OOM" | "SERIAL" | "TRYAGAIN"))
+    matches!(code, Some("MISMATCH" | "NOSCRIPT" | "OOM" | "SERIAL" | "TRYAGAIN"))
 }

@@ -19,8 +19,6 @@ catalogue! {
         /// The named disk, memory or quota is full. The command was not executed.
         OutOfMemory = "OOM" => "Free disk space or memory, or raise the quota."
             see "operating/troubleshooting.md#disks-and-memory",
-        /// Earlier scripts took too long, under feature version 3 or lower. It had no effect.
-        Busy = "BUSY" => "Retry.",
         /// The token does not hold the lock.
         Fenced = "FENCED" => "Stop the protected work.",
         /// The session has ended.

@@ -5,7 +5,6 @@ use crate::{ErrorCode, HttpError, split_reply};
 
 /// The errors with which a node turns a command down, whatever the command does.
 const REFUSALS: &[ErrorCode] = &[
-    ErrorCode::Busy,
     ErrorCode::ClusterBusy,
     ErrorCode::ClusterDown,
     ErrorCode::Denied,

@@ -2,32 +2,13 @@
 
 use crate::{ErrorCode, texts};
 
-/// Replies that carry no code, as (prefix, phrase, code); the first match counts.
-///
-/// Nodes of 0.1.0 send refusals without a code. Its `warlock-admin` matches the same phrases, so
-/// refusals with these codes must keep them. The `ERR` replies have the prefix that Redis clients
-/// expect.
-const PHRASES: &[(&str, &str, ErrorCode)] = &[
-    ("REFUSED", "of the new voters only", ErrorCode::WouldLoseQuorum),
-    ("REFUSED", "is in force, look again", ErrorCode::ViewChanged),
-    ("REFUSED", "would be lost", ErrorCode::ResetUnsafe),
-    ("REFUSED", "cannot see itself", ErrorCode::MasterReaddress),
-    ("REFUSED", "is not at", ErrorCode::NotAtAddress),
-    ("REFUSED", "does not answer", ErrorCode::NodeUnreachable),
-    ("REFUSED", "cannot lead", ErrorCode::NodeUnhealthy),
-    ("REFUSED", "answers, but", ErrorCode::NodeUnhealthy),
-    ("REFUSED", "has no vote that", ErrorCode::NotAVoter),
-    ("REFUSED", "has a vote already", ErrorCode::AlreadyAVoter),
-    ("REFUSED", "there is no master", ErrorCode::NoMaster),
-    ("REFUSED", "is no member", ErrorCode::NotAMember),
-    ("REFUSED", "no voter left", ErrorCode::LastVoter),
-    ("REFUSED", "nothing would change", ErrorCode::NoChange),
-    ("REFUSED", "belongs to a cluster already", ErrorCode::AlreadyInCluster),
-    ("ERR", "max number of clients", ErrorCode::TooManyClients),
-    ("ERR", "too much is to be done before", ErrorCode::ClusterBusy),
-    ("ERR", "the links between the nodes are too slow", ErrorCode::LinksTooSlow),
-    ("ERR", "needs feature version", ErrorCode::FeatureNotEnabled),
-    ("ERR", "a newer feature version", ErrorCode::FeatureNotEnabled),
+/// The codes of replies that have the prefix `ERR`, which Redis clients expect, by their phrase.
+const PHRASES: &[(&str, ErrorCode)] = &[
+    ("max number of clients", ErrorCode::TooManyClients),
+    ("too much is to be done before", ErrorCode::ClusterBusy),
+    ("the links between the nodes are too slow", ErrorCode::LinksTooSlow),
+    ("needs feature version", ErrorCode::FeatureNotEnabled),
+    ("a newer feature version", ErrorCode::FeatureNotEnabled),
 ];
 
 /// Splits an error reply into its prefix, its message and the code in brackets that ends the
@@ -60,8 +41,8 @@ impl ErrorCode {
             Some(code) => Self::parse(code),
             None => PHRASES
                 .iter()
-                .find(|(only, phrase, _)| *only == prefix && message.contains(phrase))
-                .map(|(.., error)| *error),
+                .find(|(phrase, _)| prefix == "ERR" && message.contains(phrase))
+                .map(|(_, error)| *error),
         };
         let is_prefix = prefix.bytes().all(|it| it.is_ascii_uppercase());
         specific.or(Self::parse(prefix).filter(|_| is_prefix))

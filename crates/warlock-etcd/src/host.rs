@@ -48,9 +48,6 @@ pub trait Cluster: Send + Sync + 'static {
     /// An error reply.
     fn hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String>;
 
-    /// Whether the feature version in force records the address of a lease.
-    fn has_lease_addresses(&self) -> bool;
-
     /// Whether clients can be of different users.
     fn has_users(&self) -> bool;
 

@@ -91,6 +91,7 @@ pub fn assemble(
     let (applied, log_bytes) = (states.leader.applied, states.log_bytes);
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
     let mut leader = Leader::new(node, membership.clone(), timing, states.leader, now);
+    leader.set_feature_floor(FeatureVersion::new(warlock_store::FEATURE_FLOOR));
     if options.support.is_manual {
         leader.upgrade_manually();
     }

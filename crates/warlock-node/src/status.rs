@@ -13,7 +13,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
-use warlock_store::{Feature, Version};
 
 pub use self::etcd::EtcdStatus;
 pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
@@ -56,6 +55,11 @@ const fn long_ago() -> Instant {
 }
 
 impl Status {
+    /// Whether this node has data, and lacks no slot that the master is known to have.
+    pub(crate) fn is_level(&self) -> bool {
+        self.nodes.iter().any(|it| it.id == self.local && it.applied > 0 && it.lag == 0)
+    }
+
     /// What clients of Redis Sentinel may call the cluster: its name, and that of all examples.
     pub fn master_names(&self) -> impl Iterator<Item = &str> {
         const USUAL: &str = "mymaster";
@@ -161,11 +165,6 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Whether its program has the feature, if that is known.
-    pub(crate) fn supports(&self, feature: Feature) -> Option<bool> {
-        self.feature_version_max.map(|newest| Version::new(newest).has(feature))
-    }
-
     /// Whether it is up, and nothing is wrong with it.
     #[must_use]
     pub fn is_well(&self) -> bool {

@@ -78,9 +78,6 @@ const GIB: u64 = 1024 * MIB;
 /// The highest limit of the data, in bytes.
 pub(crate) const DATA_MAX: u64 = 64 * 1024 * GIB;
 
-/// Settings of earlier releases that have no effect any more. They are accepted with a warning.
-pub const RETIRED: &[&str] = &["peer.protocol_max"];
-
 const MEMBERS_EXAMPLE: &str = "\
 1 = \"127.0.0.1:7379\"
 2 = \"127.0.0.1:7380\"

@@ -8,7 +8,7 @@ use toml::de::{DeTable, DeValue};
 use super::address::Resolver;
 use super::given::{Given, HIDDEN, bare, is_secret, without_login};
 use super::home::Home;
-use super::keys::{Key, Kind, RETIRED, Standard, key_of, keys, variable_of};
+use super::keys::{Key, Kind, Standard, key_of, keys};
 use super::problem::{Place, Problem, Problems};
 use super::redis::{self, Meaning, is_redis_conf, other_ports, setting_of};
 use super::suggestions::suggested_setting;
@@ -200,8 +200,6 @@ impl Reading {
                 let given = Given::from_toml(value.get_ref());
                 let place = wrong_member(key, value.get_ref()).map_or(place, |at| file.place(at));
                 self.problems.extend(self.values.put(key, &given, place));
-            } else if RETIRED.contains(&path.as_str()) {
-                self.ignore(&path, &place);
             } else if is_section(&path) {
                 if let DeValue::Table(inner) = value.get_ref() {
                     self.table(file, &path, inner);
@@ -229,10 +227,6 @@ impl Reading {
             let spelled = variable.replace(['-', '.'], "_");
             if let Some((_, key)) = names.iter().find(|(name, _)| *name == spelled) {
                 self.problems.extend(self.values.put(key, &Given::Text(value.clone()), place));
-                continue;
-            }
-            if let Some(path) = RETIRED.iter().find(|path| variable_of(path) == *variable) {
-                self.ignore(path, &place);
                 continue;
             }
             if is_service_variable(variable, value) || ADMIN_VARIABLES.contains(&variable.as_str())
@@ -298,14 +292,9 @@ impl Reading {
             Some(Meaning::Refused(why)) => {
                 self.problems.push(Problem::new(place, "refused".to_owned(), why.to_owned()));
             }
-            None if RETIRED.contains(&name) => self.ignore(name, &place),
             None => self.problems.push(unknown(place, name)),
         }
         None
-    }
-
-    fn ignore(&mut self, retired: &str, place: &Place) {
-        self.warnings.push(format!("{place}: {retired} has no effect any more and can be removed"));
     }
 
     /// Reports the required keys that are missing, unless a given value was already refused.

@@ -39,7 +39,7 @@ pub use warlock_node::client::LogLevel;
 pub use self::suggestions::counterpart;
 pub use address::{Listen, Resolver};
 pub use gateway::{EtcdSettings, GatewaySettings, RegistrySettings};
-pub use keys::{Key, RETIRED, keys};
+pub use keys::{Key, keys};
 pub use layers::Layers;
 pub use machine::{memory, memory_of_group};
 pub use password::Password;
@@ -89,7 +89,7 @@ pub struct Settings {
     pub log: LogSettings,
     /// Sizes of the write-ahead log.
     pub wal: WalSettings,
-    /// Warnings from reading the settings, such as one for each [retired](RETIRED) setting.
+    /// Warnings from reading the settings, such as one for each Redis directive without effect.
     pub warnings: Vec<String>,
 }
 

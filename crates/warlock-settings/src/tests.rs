@@ -385,19 +385,6 @@ fn a_node_of_which_nothing_is_said_stands_alone_where_its_user_may_write() {
 }
 
 #[test]
-fn a_retired_setting_is_accepted_with_a_warning() {
-    let mut layers = layers(&with("[peer]\nprotocol_max = 2"));
-    layers.environment = pairs(&[("WARLOCK_PEER_PROTOCOL_MAX", "1")]);
-    layers.flags = pairs(&[("peer.protocol_max", "1")]);
-    let doubts = layers.settings().unwrap().doubts();
-    let places = ["w.toml:11", "environment WARLOCK_PEER_PROTOCOL_MAX", "flag --peer.protocol_max"];
-    for (place, doubt) in places.iter().zip(&doubts[..3]) {
-        assert!(doubt.starts_with(&format!("{place}: peer.protocol_max has no effect")), "{doubt}");
-    }
-    assert!(!sample().contains("protocol_max"));
-}
-
-#[test]
 fn the_variables_of_warlock_admin_are_left_alone() {
     let mut layers = layers(GOOD);
     let names = ["WARLOCK_ADDR", "WARLOCK_CREDENTIALS"];

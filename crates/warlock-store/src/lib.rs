@@ -64,7 +64,7 @@ pub use warlock_data::base::error::CommandError;
 pub use warlock_data::base::limits;
 pub use warlock_data::base::number::{first_release_float_sum, human};
 pub use warlock_data::base::pattern::Pattern;
-pub use warlock_data::base::version::{FEATURE_VERSION, Feature, Version};
+pub use warlock_data::base::version::{FEATURE_FLOOR, FEATURE_VERSION, Feature, Version};
 pub use warlock_data::log::directive::Directive;
 pub use warlock_data::log::entry;
 pub use warlock_data::log::transaction::{Serial, Stop, Transaction};

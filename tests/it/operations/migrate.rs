@@ -28,8 +28,7 @@ type Keys = Vec<(u8, String, String, i64)>;
 
 /// Stopped nodes with the directories of an archive, and the keys that these hold.
 fn unpack(archive: &str, builder: Builder) -> (Cluster, Keys) {
-    let cluster =
-        builder.set("wal.segment_bytes", "1048576").set("peer.protocol_max", "2").prepare();
+    let cluster = builder.set("wal.segment_bytes", "1048576").prepare();
     let unpacked = cluster.directory().join("archive");
     extract(archive, &unpacked);
     for node in (1..=3).map(|id| cluster.node(id)) {
@@ -143,12 +142,17 @@ fn assert_refused(node: &Node, arguments: &[&str], code: i32, text: &str) {
 }
 
 #[test]
-fn the_shipped_settings_file_is_accepted_with_a_warning() {
-    let file = format!("{FIXTURES}/shipped.toml");
-    let mut command = Command::new(warlockd());
-    let checked = Process::run(command.args(["check-config", &file, "--peer.protocol_max", "1"]));
-    assert_eq!(checked.code, Some(0), "{}", checked.log);
-    assert_eq!(checked.log.matches("peer.protocol_max has no effect").count(), 2, "{checked:?}");
+fn the_shipped_settings_file_is_accepted_without_the_line_that_the_error_names() {
+    let check = |file: &Path| Process::run(Command::new(warlockd()).arg("check-config").arg(file));
+    let shipped = Path::new(FIXTURES).join("shipped.toml");
+    let refused = check(&shipped);
+    assert!(refused.code == Some(2) && refused.log.contains("peer.protocol_max"), "{refused:?}");
+
+    let edited = tempfile::NamedTempFile::new().unwrap();
+    let text = fs::read_to_string(shipped).unwrap().replace("protocol_max = 2\n", "");
+    fs::write(&edited, text).unwrap();
+    let accepted = check(edited.path());
+    assert_eq!(accepted.code, Some(0), "{}", accepted.log);
 }
 
 #[test]

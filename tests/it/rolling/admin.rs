@@ -1,11 +1,9 @@
 //! The `warlock-admin` of each version operates nodes of the other.
 
-use std::path::Path;
-
 use warlock_tests::{Cluster, Node, eventually};
 
 use super::Version::{self, Manual, New, Old};
-use super::{old_feature_version, restart_as, version_rises};
+use super::restart_as;
 
 /// Three members and a node that can join. With `Manual`, they stay at the old feature version.
 fn start(nodes: Version) -> Cluster {
@@ -65,13 +63,7 @@ fn operate(admin: Version, nodes: Version) {
 }
 
 fn back_up(admin: Version, nodes: Version, node: &Node, backup: &str) {
-    if (admin, nodes) == (Old, New) && old_feature_version() < 3 {
-        // Releases before 0.3.0 save no backup of a newer feature version.
-        let output = admin.admin(node, &["backup", backup]);
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("a newer version wrote it"));
-        assert!(!Path::new(backup).exists());
-    } else if (admin, nodes) == (Old, New) && version_rises() {
+    if (admin, nodes) == (Old, New) {
         assert_eq!(admin.json(node, &["backup", backup])["verified"], "checksums");
         assert_eq!(New.json(node, &["verify", backup])["keys"], 1);
     } else {

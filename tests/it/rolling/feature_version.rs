@@ -11,35 +11,18 @@ use warlock_tests::{Cluster, Node, eventually, text};
 use super::Version::{Manual, New, Old};
 use super::upgrade::assert_same_state;
 use super::{
-    NEWEST, await_feature_version, feature_version, mixed_cluster, mixed_kinds, old_cluster,
-    old_feature_version, restart_as, start_as, version_rises,
+    NEWEST, OLD, await_feature_version, feature_version, mixed_cluster, mixed_kinds, old_cluster,
+    restart_as, start_as,
 };
 use crate::etcd::client::Etcd;
 
-/// Runs `upgrade finish`. It must refuse and name the node that is in the way, or have nothing to
-/// do.
+/// Runs `upgrade finish`. It must refuse and name the node that is in the way.
 #[track_caller]
 fn assert_finish_changes_nothing(node: &Node, culprit: &str) {
     let output = New.admin(node, &["upgrade", "finish"]);
-    let (code, said, expected) = match version_rises() {
-        true => (1, &output.stderr, culprit),
-        false => (0, &output.stdout, "no upgrade is in progress"),
-    };
-    let is_said = String::from_utf8_lossy(said).contains(expected);
-    assert!(output.status.code() == Some(code) && is_said, "{output:?}");
-    assert_eq!(feature_version(node), old_feature_version());
-}
-
-/// Checks that the etcd API, its ACL category and its setting all name the feature version.
-fn assert_etcd_refused(node: &Node) {
-    for method in ["Put", "Range", "LeaseGrant", "Watch"] {
-        let said = Etcd::of(node).call(method, json!({"key": "key"})).expect_err(method);
-        assert!(said.contains("feature version"), "{method}: {said}");
-    }
-    for line in ["ACL SETUSER app +@etcd", "CONFIG SET etcd-history-bytes 1mb", "ETCD.TXN DEL k"] {
-        let said = text(&node.connect().call(&Vec::from_iter(line.split(' '))).expect(line));
-        assert!(said.contains("feature version"), "{line}: {said}");
-    }
+    let is_said = String::from_utf8_lossy(&output.stderr).contains(culprit);
+    assert!(output.status.code() == Some(1) && is_said, "{output:?}");
+    assert_eq!(feature_version(node), OLD);
 }
 
 /// Starts the old release on the directory of a stopped node, which it must refuse and not harm.
@@ -101,7 +84,7 @@ fn a_manual_upgrade_can_be_undone_after_the_last_node() {
     }
     state::fill(cluster.node(1), "log", mixed_kinds());
     let contents = assert_same_state(&mut cluster, &parts, mixed_kinds());
-    assert_eq!(feature_version(cluster.node(2)), old_feature_version());
+    assert_eq!(feature_version(cluster.node(2)), OLD);
 
     for id in [2, 3, 1] {
         restart_as(&mut cluster, id, Old);
@@ -110,7 +93,7 @@ fn a_manual_upgrade_can_be_undone_after_the_last_node() {
 }
 
 #[test]
-fn finish_needs_every_member_if_the_version_rises() {
+fn finish_needs_every_member() {
     let mut cluster = old_cluster("memory").start();
     let node = cluster.node_mut(1);
     node.terminate();
@@ -123,17 +106,13 @@ fn finish_needs_every_member_if_the_version_rises() {
     let status = New.json(cluster.node(1), &["upgrade", "status"]);
     let nodes = status["nodes"].as_array().expect("the status lists nodes");
     let supported: Vec<_> = nodes.iter().map(|node| node["feature_version_max"].as_u64()).collect();
-    let expected = [NEWEST, NEWEST, old_feature_version()].map(|it| Some(u64::from(it)));
+    let expected = [NEWEST, NEWEST, OLD].map(|it| Some(u64::from(it)));
     assert_eq!(supported, expected, "{status}");
     let version = nodes[2]["version"].as_str().expect("a node has a version");
     let released = Old.done(cluster.node(3), &["--version"]);
     assert_eq!(released.split_whitespace().nth(1), Some(version), "{status}");
     assert_finish_changes_nothing(cluster.node(1), "n3");
-    if old_feature_version() < 3 {
-        assert_etcd_refused(cluster.node(1));
-    } else {
-        Etcd::of(cluster.node(1)).ok("Put", json!({"key": "key"}));
-    }
+    Etcd::of(cluster.node(1)).ok("Put", json!({"key": "key"}));
 
     // A silent member may have gone back to the old release.
     restart_as(&mut cluster, 3, Manual);
@@ -150,7 +129,7 @@ fn finish_needs_every_member_if_the_version_rises() {
 }
 
 #[test]
-fn the_old_release_opens_an_upgraded_directory_unless_the_version_has_risen() {
+fn the_old_release_refuses_a_directory_once_the_version_has_risen() {
     let mut cluster = mixed_cluster();
     state::fill(cluster.node(1), "kept", mixed_kinds());
     for id in 1..=3 {
@@ -162,27 +141,23 @@ fn the_old_release_opens_an_upgraded_directory_unless_the_version_has_risen() {
     cluster.node(2).connect().ok(&["SAVE"]);
     for id in [1, 2] {
         cluster.node_mut(id).terminate();
-        if version_rises() {
-            assert_directory_refused(cluster.node_mut(id));
-        }
-        start_as(&mut cluster, id, if version_rises() { New } else { Old });
+        assert_directory_refused(cluster.node_mut(id));
+        start_as(&mut cluster, id, New);
     }
     assert_eq!(assert_same_state(&mut cluster, &["kept"], mixed_kinds()), contents);
 }
 
 #[test]
-fn the_old_release_joins_a_new_cluster_unless_the_version_has_risen() {
+fn the_old_release_cannot_join_a_new_cluster() {
     let mut cluster = Cluster::builder().nodes(4).founders(3).start();
     cluster.node(1).connect().ok(&["SET", "key", "value"]);
-    if version_rises() {
-        Old.install(cluster.node_mut(4));
-        cluster.node_mut(4).start();
-        cluster.node(4).await_log("upgrade");
-        cluster.node_mut(4).kill();
-        let membership = cluster.node(1).membership().expect("the node answers");
-        assert_eq!(membership["members"].as_array().map(Vec::len), Some(3), "{membership}");
-    }
-    start_as(&mut cluster, 4, if version_rises() { New } else { Old });
+    Old.install(cluster.node_mut(4));
+    cluster.node_mut(4).start();
+    cluster.node(4).await_log("upgrade");
+    cluster.node_mut(4).kill();
+    let membership = cluster.node(1).membership().expect("the node answers");
+    assert_eq!(membership["members"].as_array().map(Vec::len), Some(3), "{membership}");
+    start_as(&mut cluster, 4, New);
     eventually("node 4 votes", || match cluster.node(1).membership()? {
         membership if membership["members"][3]["seat"] == "voter" => Ok(()),
         membership => Err(membership.to_string()),
@@ -191,7 +166,7 @@ fn the_old_release_joins_a_new_cluster_unless_the_version_has_risen() {
 }
 
 #[test]
-fn a_full_cluster_is_upgraded_and_then_grants_locks() {
+fn a_full_cluster_grants_locks_throughout_an_upgrade() {
     let mut cluster = old_cluster("memory").set("backend.memory_max", "2000000").start();
     cluster.node(1).connect().ok(&["SETRANGE", "jobs", "2000000", "x"]);
     let ask = |node: &Node, line: &str| {
@@ -205,13 +180,8 @@ fn a_full_cluster_is_upgraded_and_then_grants_locks() {
     };
     for id in 1..=3 {
         await_refusal(cluster.node(1), "RPUSH queue job");
-        // Locks have a reserve from feature version 4 on.
         let reply = ask(cluster.node(1), &format!("LOCK.ACQUIRE step{id} web PX 60000")).unwrap();
-        let is_expected = match old_feature_version() {
-            ..4 => reply.contains("OOM "),
-            4.. => reply.parse::<u64>().is_ok(),
-        };
-        assert!(is_expected, "{reply}");
+        assert!(reply.parse::<u64>().is_ok(), "{reply}");
         cluster.await_agreement();
         restart_as(&mut cluster, id, New);
     }

@@ -12,7 +12,7 @@ use warlock_client::{Client, Credentials, Options, Value};
 use warlock_tests::{Cluster, Node, eventually, let_time_pass, warlockd};
 
 use super::Version::New;
-use super::{NEWEST, PACE, await_feature_version, old_cluster, old_feature_version, restart_as};
+use super::{NEWEST, PACE, await_feature_version, old_cluster, restart_as};
 use crate::manual::page::Page;
 
 /// A client that counts, reads its count, and extends a lock. Every call must succeed.
@@ -145,11 +145,6 @@ fn released_cluster() -> Cluster {
 fn upgrade(cluster: &mut Cluster, token: i64) {
     for id in [3, 1, 2] {
         let load = Load::start(cluster.node(id % 3 + 1), Credentials::default(), token);
-        if id == 2 && old_feature_version() == 1 {
-            let refusal = cluster.node(1).connect().call(&["ACL", "SETUSER", "app"]);
-            let refusal = format!("{refusal:?}");
-            assert!(refusal.contains("n2") && !refusal.contains("n3"), "{refusal}");
-        }
         restart_as(cluster, id, New);
         load.finish();
     }

@@ -8,7 +8,7 @@ use warlock_tests::{Secured, eventually};
 
 use super::Version::{self, New, Old};
 use super::contenders::Contenders;
-use super::{NEWEST, old_cluster, old_feature_version};
+use super::{NEWEST, OLD, old_cluster};
 
 /// Only the programs of the release take part in this.
 fn secured_release() -> Secured {
@@ -72,13 +72,13 @@ fn a_secured_cluster_with_read_leases_is_upgraded_with_a_rollback() {
     let tls = ["--tls", "--cacert", &secured.ca];
     let login = ["--user", "app", "--pass", "password", "--no-auth-warning"];
     let contenders = Contenders::start(&secured.cluster, &[&tls[..], &login].concat());
-    await_leases(&secured, 1, old_feature_version());
+    await_leases(&secured, 1, OLD);
     contenders.await_grants(&[1, 2, 3]);
 
     // Each node becomes the master, so each version grants leases to the other.
     for (id, version) in [(1, New), (2, New), (2, Old), (2, New), (3, New)] {
         restart_as(&mut secured, &contenders, id, version);
-        let in_force = if id == 3 { NEWEST } else { old_feature_version() };
+        let in_force = if id == 3 { NEWEST } else { OLD };
         await_leases(&secured, id, in_force);
         administer(&secured, id, &format!("transfer-master {id}"));
         await_leases(&secured, id, in_force);

@@ -2,6 +2,7 @@
 
 use warlock_support::needs;
 use warlock_support::relay::Relay;
+use warlock_tests::releases::Release;
 use warlock_tests::releases::state::{self, Kinds};
 use warlock_tests::{Cluster, PATIENCE, Traffic, eventually};
 
@@ -10,8 +11,8 @@ use super::clients::{HeldLock, Waiters};
 use super::contenders::Contenders;
 use super::workers::Workers;
 use super::{
-    NEWEST, PACE, await_feature_version, feature_version, mixed_cluster, mixed_kinds, old_cluster,
-    old_feature_version, old_release, restart_as, start_as,
+    NEWEST, OLD, PACE, await_feature_version, feature_version, mixed_cluster, mixed_kinds,
+    old_cluster, restart_as, start_as,
 };
 
 /// Writes that are acknowledged between two steps.
@@ -65,11 +66,7 @@ fn upgrade_under_load(mut cluster: Cluster, kinds: Kinds) {
         client.set_timeout(PATIENCE);
         client.ok(&["SAVE"]);
         if id != 3 {
-            assert_eq!(
-                feature_version(cluster.node(1)),
-                old_feature_version(),
-                "node 3 runs the old release"
-            );
+            assert_eq!(feature_version(cluster.node(1)), OLD, "node 3 runs the old release");
         }
     }
     await_feature_version(&cluster, &[1, 2, 3], NEWEST);
@@ -87,7 +84,7 @@ fn a_cluster_of_mixed_back_ends_is_upgraded_under_load_with_a_rollback() {
 #[test]
 fn a_redis_cluster_is_upgraded_under_load_with_a_rollback() {
     needs!("redis-server");
-    upgrade_under_load(old_cluster("redis").start(), Kinds::of(&old_release(), "redis"));
+    upgrade_under_load(old_cluster("redis").start(), Kinds::of(&Release::last(), "redis"));
 }
 
 #[test]

@@ -7,17 +7,13 @@ use std::thread::{self, JoinHandle};
 
 use warlock_tests::{Cluster, eventually};
 
-use super::{PACE, old_feature_version, redis_cli};
+use super::{PACE, redis_cli};
 
 /// The keys of the two queues, and how their workers wait.
 const QUEUES: [(&str, &str); 2] =
     [("popped", "BLPOP popped 1"), ("moved", "BLMOVE moved done LEFT RIGHT 1")];
 const POPPED: usize = 0;
 const MOVED: usize = 1;
-/// Pushes a job once under feature version 1, which has no `SESSION.ONCE`. A space would end it.
-const PUSH_ONCE: &str = "return(redis.call('SADD',KEYS[2],ARGV[1])==0)and(1)\
-                         or(redis.call('RPUSH',KEYS[1],ARGV[1]))";
-
 /// The running clients.
 pub(super) struct Workers {
     shared: Arc<Shared>,
@@ -118,10 +114,7 @@ impl Shared {
         let turns = turns.take_while(|_| !self.is_producer_stopping.load(SeqCst));
         for (serial, queue) in (1..).zip(turns) {
             let (key, job) = (QUEUES[queue].0, self.pushed[queue].fetch_add(1, SeqCst) + 1);
-            let push = match old_feature_version() {
-                1 => format!("EVAL {PUSH_ONCE} 2 {key} pushed:{key} {job}"),
-                _ => format!("SESSION.ONCE {session} {serial} RPUSH {key} {job}"),
-            };
+            let push = format!("SESSION.ONCE {session} {serial} RPUSH {key} {job}");
             assert!(number(&self.call(serial, &push)) > 0);
             thread::park_timeout(PACE);
         }

@@ -243,13 +243,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_get_a_remedy_with_and_without_a_code() {
+    fn a_refusal_gets_the_remedy_of_its_code() {
         let message = "n4 has a vote already: name an observer";
-        for reply in [format!("REFUSED {message}"), format!("REFUSED {message} [already-a-voter]")]
-        {
-            let failure = failure(Error::Server(reply));
-            assert_eq!((failure.code, &*failure.message), (ErrorCode::AlreadyAVoter, message));
-            assert!(failure.next.contains("--cluster.join_as observer"));
-        }
+        let failure = failure(Error::Server(format!("REFUSED {message} [already-a-voter]")));
+        assert_eq!((failure.code, &*failure.message), (ErrorCode::AlreadyAVoter, message));
+        assert!(failure.next.contains("--cluster.join_as observer"));
     }
 }

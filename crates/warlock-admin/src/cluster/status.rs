@@ -21,21 +21,18 @@ pub(crate) struct Status {
     /// Why the node does not serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unready: Option<String>,
-    /// Release 0.1.0 does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) feature_version: Option<u32>,
-    /// Release 0.1.0 does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lease: Option<LeaseStatus>,
-    /// Releases before 0.3.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) memory: Option<MemoryStatus>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) etcd: Option<EtcdStatus>,
-    /// Whether the node that replied has a gateway. Releases before 0.5.0 do not report it.
+    /// Whether the node that replied has a gateway.
     #[serde(default, skip_serializing)]
     pub(crate) has_gateway: bool,
-    /// Of the node that replied. Releases before 0.4.0 do not report it.
+    /// Of the node that replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rollback: Option<RollbackStatus>,
     /// What strangers on the network can do with the node.

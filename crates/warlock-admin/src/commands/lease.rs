@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use warlock_client::{Command, Error};
-use warlock_errors::ErrorCode;
 use warlock_node::status::{LeaseSource, LeaseStatus};
 
 use crate::cluster::health::Survey;
@@ -27,10 +26,7 @@ pub(super) async fn run(
     }
     let (lease, left_ms) = loop {
         let (_, survey) = survey(operator.client(), Duration::ZERO).await?;
-        let Some(lease) = survey.status().lease.clone() else {
-            let message = "this node is of release 0.1.0, whose lease is that of its settings";
-            return Err(Failure::new(ErrorCode::CommandRejected, message).advise("Upgrade it."));
-        };
+        let lease = survey.status().lease.clone().ok_or_else(|| Failure::unexpected("STATUS"))?;
         let nodes = survey.reports().flat_map(|it| &it.nodes);
         let left_ms = nodes.filter_map(|it| it.lease_ms_left).max();
         let left_ms = left_ms.filter(|left| *left > lease.length_ms);

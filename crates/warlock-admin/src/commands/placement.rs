@@ -197,7 +197,7 @@ fn obstacle(status: &Status, id: u16) -> Option<String> {
 
 /// Sends a command that may be repeated, until a node has answered it or the time is up.
 async fn ask(operator: &Operator, command: &Command, output: &Output) -> Result<Value, Failure> {
-    repeatable::ask(operator, command, "read leases and priorities", output).await
+    repeatable::ask(operator, command, output).await
 }
 
 #[cfg(test)]

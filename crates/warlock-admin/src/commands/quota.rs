@@ -108,5 +108,5 @@ async fn list(operator: &Operator, output: &Output) -> Result<Listed, Failure> {
 }
 
 async fn ask(words: &[&str], operator: &Operator, output: &Output) -> Result<Value, Failure> {
-    repeatable::ask(operator, &warlock("QUOTA").args(words.iter().copied()), "quotas", output).await
+    repeatable::ask(operator, &warlock("QUOTA").args(words.iter().copied()), output).await
 }

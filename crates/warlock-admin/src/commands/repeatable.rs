@@ -3,17 +3,16 @@
 use std::time::Instant;
 
 use warlock_client::{Command, Value};
-use warlock_errors::{ErrorCode, Phrase};
+use warlock_errors::ErrorCode;
 
 use crate::cluster::operator::{ELECTION_MAX, Operator};
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-/// Repeats the command during an election. `feature` names what a node lacks that does not know it.
+/// Repeats the command during an election.
 pub(super) async fn ask(
     operator: &Operator,
     command: &Command,
-    feature: &str,
     output: &Output,
 ) -> Result<Value, Failure> {
     let began = Instant::now();
@@ -22,10 +21,6 @@ pub(super) async fn ask(
             Ok(reply) => break Ok(reply),
             Err(failure) => failure,
         };
-        if Phrase::UnknownSubcommand.is_in(&failure.message) {
-            let message = format!("that node runs a release without {feature}");
-            break Err(Failure::new(ErrorCode::FeatureNotEnabled, message));
-        }
         let passes = [ErrorCode::Unknown, ErrorCode::ClusterDown, ErrorCode::Loading];
         let may_retry = passes.contains(&failure.code) && began.elapsed() < ELECTION_MAX;
         if !may_retry || operator.pause(&failure.message).await.is_err() {

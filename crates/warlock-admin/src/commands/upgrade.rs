@@ -15,9 +15,6 @@ use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
 use crate::output::failure::Failure;
 use crate::output::{Output, known, render};
 
-/// The feature version of release 0.1.0, which does not report one.
-const UNREPORTED: u32 = 1;
-
 /// The progress of an upgrade. Its JSON form is a public interface.
 #[derive(Debug, Serialize)]
 pub(super) struct Progress {
@@ -69,13 +66,9 @@ pub(super) async fn warn_of_removal(client: &Client, output: &Output) {
     let call_timeout = Distance::of(client).within(client, SETTLING_MAX);
     let client = client.with_options(Options { call_timeout, ..client.options().clone() });
     let Ok(status) = describe::<Status>(&client, "STATUS").await else { return };
-    let is_old = status.feature_version.is_none();
     // The id of the node does not matter when there is only its report.
     let progress = Progress::of(&Survey::new(0, status, Vec::new()));
-    let mut versions = progress.nodes.iter().filter_map(|it| it.version.as_ref());
-    let first = versions.next();
-    let is_mixed = is_old && versions.any(|it| Some(it) != first);
-    if progress.is_pending() || is_mixed {
+    if progress.is_pending() {
         let text = "an upgrade is in progress. It becomes final, with no rollback, if all \
                     remaining members run the new release without cluster.upgrade = \"manual\"";
         output.remark(&format!("warning: {text}"), &json!({ "warning": text }));
@@ -88,27 +81,24 @@ async fn look(client: &Client) -> Result<Progress, Failure> {
 }
 
 impl Progress {
-    /// Combines all reports, because a node of release 0.1.0 reports no feature versions.
+    /// Combines all reports. A node's own counts first.
     pub(super) fn of(survey: &Survey) -> Self {
         let member = |node: &Node| {
             let own = survey.report_of(node.id).into_iter().chain(survey.reports());
             let views = || own.clone().flat_map(|it| &it.nodes).filter(|it| it.id == node.id);
             let version = views().find_map(|it| it.version.clone());
-            let is_old = version.as_ref().is_some_and(|it| it.starts_with("0.1."));
-            let told = views().find(|it| it.feature_version_max.is_some()).filter(|_| !is_old);
+            let told = views().find(|it| it.feature_version_max.is_some());
             Member {
                 id: node.id,
                 version,
-                feature_version_max: told
-                    .and_then(|it| it.feature_version_max)
-                    .or(is_old.then_some(UNREPORTED)),
-                upgrade_manual: told.map(|it| it.upgrade_manual).or(is_old.then_some(false)),
+                feature_version_max: told.and_then(|it| it.feature_version_max),
+                upgrade_manual: told.map(|it| it.upgrade_manual),
                 up: views().any(|it| !it.is_down()),
             }
         };
         let nodes: Vec<Member> = survey.status().nodes.iter().map(member).collect();
         let in_force = survey.reports().filter_map(|it| it.feature_version);
-        let feature_version = in_force.fold(UNREPORTED, u32::max);
+        let feature_version = in_force.max().unwrap_or_default();
         let supported = nodes.iter().filter_map(|it| it.feature_version_max);
         Self {
             feature_version,
@@ -124,7 +114,7 @@ impl Progress {
 
     /// Why the upgrade cannot be finished now, if it cannot.
     fn obstacle(&self) -> Option<String> {
-        let wanted = self.feature_version_max.max(UNREPORTED + 1);
+        let wanted = self.feature_version_max;
         if self.feature_version >= wanted {
             return None;
         }

@@ -229,8 +229,7 @@ fn explain(error: Error) -> Failure {
         )
     } else if failure.code == ErrorCode::CommandRejected {
         failure.advise(
-            "Feeds need feature version 2 and a backend other than redis: see `warlock-admin \
-             upgrade status`. `warlock-admin feeds` lists those that exist.",
+            "Feeds need a backend other than redis. `warlock-admin feeds` lists those that exist.",
         )
     } else {
         failure

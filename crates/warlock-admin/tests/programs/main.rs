@@ -323,7 +323,7 @@ fn a_master_that_may_not_leave_stays_the_master() {
 }
 
 #[test]
-fn a_change_is_repeated_for_a_newer_view_whether_or_not_the_node_sends_codes() {
+fn a_change_is_repeated_for_a_newer_view_by_the_code_of_the_refusal() {
     let membership = bulk(r#"{"node":2,"view":1,"transitional":false,"members":[]}"#);
     let members = r#"{"view":1,"voters":[1,2],"observers":[],"survives":0}"#;
     let plan = bulk(&format!(
@@ -332,7 +332,6 @@ fn a_change_is_repeated_for_a_newer_view_whether_or_not_the_node_sends_codes() {
     ));
     let request = "WARLOCK PROMOTE 4 VIEW 1 DRYRUN";
     for (refusal, requests, status) in [
-        ("-REFUSED v2 is in force, look again\r\n", 2, 0),
         ("-REFUSED any other wording [view-changed]\r\n", 2, 0),
         ("-REFUSED v2 is in force, look again [no-change]\r\n", 1, 1),
     ] {

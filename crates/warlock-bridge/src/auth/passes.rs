@@ -2,7 +2,7 @@
 //!
 //! The cluster keeps them, so that a load balancer may send each request to another node. A node
 //! without a master keeps those that it hands out to itself: an operator must be able to log in to
-//! its console. So does a cluster at feature version 2.
+//! its console.
 
 use std::sync::Arc;
 use std::time::Duration;

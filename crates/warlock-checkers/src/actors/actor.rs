@@ -456,18 +456,11 @@ const VERDICTS: [&str; 6] = [
 const REASONS: [&str; 3] = ["UNBLOCKED the master", "UNBLOCKED the node", "UNKNOWN this node"];
 
 /// Codes of errors after which a command has had no effect.
-const REFUSALS: [&str; 6] = ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
+const REFUSALS: [&str; 5] = ["CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
 
 /// Words of other such errors.
-const REFUSING: [&str; 7] = [
-    "not executed",
-    "too long: ask again",
-    "newer feature version",
-    "' needs feature version",
-    "unknown command 'FEED.CREATE'",
-    "unknown command 'ETCD.",
-    "CONFIG SET - 'etcd-history-bytes'",
-];
+const REFUSING: [&str; 4] =
+    ["not executed", "too long: ask again", "newer feature version", "' needs feature version"];
 
 /// The pops of those clients that are parked, by the reply to `CLIENT LIST`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other value has a text in it")]

@@ -110,11 +110,7 @@ impl Actor {
         };
         let answer = match reply {
             Value::Error(text) if is_final_unknown(text) => Answer::Lost,
-            Value::Error(text) => match expected_serial(text) {
-                Some(next) => Answer::Gap(next),
-                // A node that does not know the command leaves a transaction open.
-                None => return TOO_OLD.iter().any(|it| text.contains(it)).then_some(false),
-            },
+            Value::Error(text) => Answer::Gap(expected_serial(text)?),
             Value::Array(values) => Answer::Counts(values.iter().map(count).collect()),
             value => Answer::Counts(vec![count(value)]),
         };
@@ -139,6 +135,3 @@ impl Journal {
         self.told.iter().filter(is_one).count() as u64
     }
 }
-
-/// Words of the errors of feature version 1.
-const TOO_OLD: [&str; 3] = ["needs feature version", "unknown command", "transaction was damaged"];

@@ -50,9 +50,8 @@ const WINDOW: u64 = 8;
 
 const CLIENT_MS: u64 = 30 * 86_400_000;
 
-/// Words of the errors of an old feature version, of the back end redis, and of a wrong date.
-const EXCUSES: [&str; 5] =
-    ["needs feature version", "unknown command", "back end redis", "EXPIRED", "must expire within"];
+/// Words of the errors of the back end redis, and of a wrong date.
+const EXCUSES: [&str; 3] = ["back end redis", "EXPIRED", "must expire within"];
 
 impl Actor {
     /// Sends operations of either client, often again, or reads an object.

@@ -18,8 +18,8 @@ async fn node(cluster: &'static str, id: u64) -> (Node, Occupant) {
     let node = Node::start_raw(move |arguments| match arguments[0].as_slice() {
         b"WARLOCK" => {
             let (cluster, id) = *shared.lock().unwrap();
-            let members = if cluster.is_empty() { "" } else { r#"{"incarnation":"1"}"# };
-            let text = format!(r#"{{"node":{id},"cluster_id":"{cluster}","members":[{members}]}}"#);
+            let cluster = if cluster.is_empty() { "null".into() } else { format!("{cluster:?}") };
+            let text = format!(r#"{{"node":{id},"cluster_id":{cluster},"members":[]}}"#);
             reply(&format!("${}\r\n{text}\r\n", text.len()))
         }
         b"ENTER" => {

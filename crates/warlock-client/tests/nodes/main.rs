@@ -6,7 +6,6 @@ mod calls;
 mod distance;
 mod failures;
 mod identities;
-mod key_locks;
 mod locks;
 mod logins;
 mod members;

@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use warlock_paxos::Slot;
-use warlock_settings::{Key, RETIRED, counterpart, keys};
+use warlock_settings::{Key, counterpart, keys};
 
 use super::{app, dev};
 
@@ -352,7 +352,6 @@ pub(super) fn command() -> clap::Command {
     let of_redis = |(name, value, help): (&'static str, &'static str, &'static str)| {
         Arg::new(name).long(name).value_name(value).help(help).help_heading("As for redis-server")
     };
-    let retired = || RETIRED.iter().map(|path| Arg::new(path).long(path).hide(true));
     let with_settings = |command: clap::Command| {
         let is_dev = command.get_name() == "dev";
         let is_offline = ["restore", "recover", "log", "migrate"].contains(&command.get_name());
@@ -360,14 +359,13 @@ pub(super) fn command() -> clap::Command {
             (is_dev && ["backend.kind", "backend.memory_max", "log.level"].contains(&key.path))
                 || (is_offline && ["data_dir", "cluster.name"].contains(&key.path))
         };
-        command.args(keys().iter().map(|key| flag(key, is_shown(key)))).args(retired())
+        command.args(keys().iter().map(|key| flag(key, is_shown(key))))
     };
     Cli::command()
         // Lines are broken later, for the width of the terminal.
         .term_width(0)
         .args(REDIS_FLAGS.map(of_redis))
         .args(keys().iter().map(|key| flag(key, true)))
-        .args(retired())
         .mut_subcommands(with_settings)
 }
 
@@ -378,8 +376,7 @@ pub(super) fn setting_flags(matches: &ArgMatches) -> Flags {
         let inner = innermost.and_then(|inner| inner.get_one::<String>(path));
         inner.or_else(|| matches.get_one::<String>(path)).cloned()
     };
-    let paths = keys().iter().map(|key| key.path).chain(RETIRED.iter().copied());
-    paths.filter_map(|path| Some((path.to_owned(), given(path)?))).collect()
+    keys().iter().filter_map(|key| Some((key.path.to_owned(), given(key.path)?))).collect()
 }
 
 /// What `--bootstrap` and `--join` stand for.

@@ -5,7 +5,11 @@
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
-pub const FEATURE_VERSION: u32 = 5;
+pub const FEATURE_VERSION: u32 = 6;
+
+/// The oldest feature version under which a node serves, and that its peers must support. The state
+/// machine replays all versions, and a master raises an older one to this.
+pub const FEATURE_FLOOR: u32 = 5;
 
 /// A feature version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,8 +80,6 @@ features! {
     Users since 2,
     /// A blocked client takes something only after a sign of life from its node.
     Offers since 2,
-    /// `WATCH` is registered in the log.
-    Watches since 2,
     /// A transaction may subscribe, and may stop for commands that its node answers.
     Stops since 2,
     /// An entry says when it reached its node, and the state remembers how recent lock requests
@@ -90,15 +92,6 @@ features! {
     /// Work on locks is limited for each batch, and later batches finish it. Before, each command
     /// has its own limit.
     LockSweeps since 2,
-    /// Nodes may propose the directive `AWAITED`.
-    AwaitedEntries since 2,
-    /// A long command may go into one batch, because all nodes can send a promise in parts.
-    LargeBatches since 2,
-    /// Nodes exchange notes outside the log, as `SCOPE CLUSTER` needs.
-    Notes since 2,
-    /// Each grant of the master's lease states its length. Before, all nodes need the same
-    /// `consensus.lease_ms`.
-    LeaseLengths since 2,
     /// A hash field that is given a date expires at that date. Before, the date is converted to log
     /// time.
     FieldDates since 2,
@@ -163,10 +156,6 @@ features! {
     /// `PFCOUNT` uses the cached count, and a malformed value gives `INVALIDOBJ`. Before, it always
     /// counts, and gives `WRONGTYPE`.
     HyperLogLogHeaders since 3,
-    /// Any node can pass an operator's request to the master.
-    OperatorRelay since 3,
-    /// The file `log-end` stands in for the seal of the log until the log is idle.
-    LateSeals since 3,
     /// A command is postponed while its result depends on an offer, or its batch has used up a
     /// budget. Before, it sees offered elements, and the scripts of a batch share their fuel.
     Postponement since 4,

@@ -23,10 +23,10 @@ may change. For log messages, see [Troubleshooting](../operating/troubleshooting
 `error: n9 is no member [not-a-member]` |
 | HTTP gateway | the member `code` of the response | `\"code\":\"CLUSTERDOWN\"` |
 
-A refusal has the prefix `REFUSED`, or `TRYAGAIN` if the same command may succeed shortly. Nodes of
-0.1.0 send no code in brackets. Client errors with a lowercase code arrive with the prefix `ERR`
-and without the code; `warlock-admin` reports it. With `--json`, its failure is one object on
-standard error, with the keys `code`, `kind`, `message` and `next`.
+A refusal has the prefix `REFUSED`, or `TRYAGAIN` if the same command may succeed shortly. Client
+errors with a lowercase code arrive with the prefix `ERR` and without the code; `warlock-admin`
+reports it. With `--json`, its failure is one object on standard error, with the keys `code`,
+`kind`, `message` and `next`.
 
 Where this page says that a command was not executed or changed nothing, it means that command
 alone. A script or transaction that contains it

@@ -47,25 +47,8 @@ fn other_brackets_are_part_of_the_message() {
 #[test]
 fn replies_without_a_code_are_recognised() {
     for (reply, code) in [
-        // As nodes of 0.1.0 send them.
-        ("REFUSED v3 is in force, look again", "view-changed"),
-        (
-            "REFUSED of the new voters only 1 can be counted on, 2 are needed: n2 answers, but \
-             its disk is full; mend it first, or remove n2",
-            "would-lose-quorum",
-        ),
-        (
-            "REFUSED n1 is not at a:1: the master cannot see itself as others do: transfer the \
-             mastership first",
-            "master-readdress",
-        ),
-        ("REFUSED n2 is not at a:1: it does not answer", "not-at-address"),
-        ("REFUSED n2 cannot lead: it does not answer", "node-unreachable"),
-        ("REFUSED n2 cannot lead: its disk is full", "node-unhealthy"),
-        ("REFUSED n9 is no member", "not-a-member"),
         ("REFUSED there is no other voter", "REFUSED"),
         ("TRYAGAIN another change is in flight, ask again", "TRYAGAIN"),
-        // As every version sends them.
         ("NOTMASTER n2 10.0.0.2:6379", "NOTMASTER"),
         ("CLUSTERDOWN no master with a quorum can be reached", "CLUSTERDOWN"),
         ("OOM disk full on n1: the command was not executed", "OOM"),

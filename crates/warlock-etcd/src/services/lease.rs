@@ -16,7 +16,7 @@ pub(crate) async fn grant(call: &Call, request: LeaseGrantRequest) -> Result<Lea
     loop {
         let id = if request.id == 0 { draw_id()? } else { request.id };
         let mut command = command("GRANT", id).integer(request.ttl);
-        if !caller.is_anonymous() && call.cluster().has_lease_addresses() {
+        if !caller.is_anonymous() {
             let address = call.client.peer.address.ip().to_canonical();
             command = command.arg("FROM").arg(address.to_string());
         }

@@ -229,7 +229,7 @@ impl Change<'_> {
     }
 
     /// Whether the key was as expected, and has changed. `None` if no command can do this: a
-    /// backing Redis before 8.4 compares no digests, nor does feature version 1.
+    /// backing Redis before 8.4 compares no digests.
     async fn make_if(
         &self,
         caller: &Caller,
@@ -247,7 +247,7 @@ impl Change<'_> {
             (Self::Delete, Expected::Present) => caller.write(plain()).await,
             (Self::Delete, Expected::Tagged(tag)) => delete_tagged(caller, key, tag).await,
         };
-        let is_unknown = |it: &Problem| it.code() == "ERR" || it.is(ErrorCode::FeatureNotEnabled);
+        let is_unknown = |it: &Problem| it.code() == "ERR";
         match result {
             Err(problem) if matches!(expected, Expected::Tagged(_)) && is_unknown(&problem) => {
                 Ok(None)

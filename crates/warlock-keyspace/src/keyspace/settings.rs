@@ -64,9 +64,6 @@ impl Settings {
     /// them. A change adds to those that it has.
     pub const REMEMBERED: &str = "remembered";
 
-    /// Those that tune LRU and LFU. Under feature version 1 they have no effect.
-    pub const TUNING: [&str; 3] = [SAMPLES, LOG_FACTOR, DECAY_TIME];
-
     /// The value of the setting with one of the [names](Self::NAMES).
     #[must_use]
     pub fn get(&self, name: &str) -> String {

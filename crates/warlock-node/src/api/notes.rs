@@ -1,7 +1,7 @@
 //! Notes: what the host of one member tells the host of another, beside the log.
 //!
 //! A note may be lost, duplicated, delayed or overtaken, like any message. It is dropped if the
-//! connection is congested, or if the receiver runs release 0.1.0. A receiver ignores a kind that
+//! connection is congested. A receiver ignores a kind that
 //! it does not know.
 
 use bytes::Bytes;

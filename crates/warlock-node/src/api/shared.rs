@@ -7,10 +7,10 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use warlock_paxos::limits::DATE_DRIFT_MICROS;
-use warlock_paxos::{Instant, LogTime, Membership, Run, Span, Timing, mutant};
+use warlock_paxos::{Instant, LogTime, Membership, Run, Slot, Span, Timing, mutant};
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
-use warlock_store::{Feature, Reader};
+use warlock_store::{FEATURE_FLOOR, Reader};
 use warlock_wal::ClusterId;
 
 use crate::access::logins::Logins;
@@ -395,6 +395,15 @@ impl Shared {
         self.opening.closure(&self.store)
     }
 
+    /// Whether the state is of a feature version under which this program serves nobody. An empty
+    /// state is not: its first batch names the version.
+    #[must_use]
+    pub fn is_below_floor(&self) -> bool {
+        // A batch publishes its version before its slot.
+        self.store.next_slot() > Slot::FIRST.position()
+            && self.store.feature_version() < FEATURE_FLOOR
+    }
+
     /// Whether the node has yet to replay an act that restricts its HTTP port.
     #[must_use]
     pub fn replays_http_policy(&self) -> bool {
@@ -416,20 +425,17 @@ impl Shared {
         (jump < DATE_DRIFT_MICROS.cast_signed()).then_some(time.micros())
     }
 
-    /// The arrival of a command that reached this node at `since`, if the log may carry one.
+    /// The arrival of a command that reached this node at `since`.
     pub(crate) fn arrival(
         &self,
         now: Instant,
         since: Instant,
         connection: ConnectionId,
-    ) -> Option<Arrival> {
-        if !self.store.has(Feature::LockEndings) {
-            return None;
-        }
+    ) -> Arrival {
         let estimate = self.log_clock.at(now).map(LogTime::micros);
         let now_us = estimate.unwrap_or_else(|| self.store.clock().log_time_us);
         let log_time_us = now_us.saturating_sub(now.since(since).nanos() / 1000);
-        Some(Arrival { log_time_us, is_guess: estimate.is_none(), connection })
+        Arrival { log_time_us, is_guess: estimate.is_none(), connection }
     }
 }
 

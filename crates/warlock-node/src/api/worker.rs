@@ -252,7 +252,6 @@ pub struct Replies {
     postponements: Vec<(usize, Postponement)>,
     /// On these commands, or on those of replies that came a moment earlier.
     pub(crate) reports: Vec<CommandReport>,
-    undelivered: Undelivered,
 }
 
 /// What a reply says of a postponed command.
@@ -276,12 +275,11 @@ pub enum Delivery<'a> {
 }
 
 impl Replies {
-    /// These `bytes`, in which the replies end at `ends`; they count as undelivered until dropped.
+    /// These `bytes`, in which the replies end at `ends`.
     #[must_use]
-    pub fn new(bytes: Vec<u8>, ends: Vec<(ConnectionId, u32)>, undelivered: &Undelivered) -> Self {
-        undelivered.0.fetch_add(bytes.capacity(), Ordering::Relaxed);
-        let (marks, reports, undelivered) = (Vec::new(), Vec::new(), undelivered.clone());
-        Self { bytes, ends, events: None, marks, postponements: Vec::new(), reports, undelivered }
+    pub fn new(bytes: Vec<u8>, ends: Vec<(ConnectionId, u32)>) -> Self {
+        let (marks, reports) = (Vec::new(), Vec::new());
+        Self { bytes, ends, events: None, marks, postponements: Vec::new(), reports }
     }
 
     /// The same with these reports.
@@ -344,12 +342,6 @@ impl Replies {
     }
 }
 
-impl Drop for Replies {
-    fn drop(&mut self) {
-        self.undelivered.0.fetch_sub(self.bytes.capacity(), Ordering::Relaxed);
-    }
-}
-
 /// Events that all workers share; they count as undelivered until the last one is done.
 #[derive(Debug)]
 pub(crate) struct Events {
@@ -372,7 +364,7 @@ impl Drop for Events {
     }
 }
 
-/// Counts the bytes of [`Replies`] that the workers have not given to their connections.
+/// Counts the bytes of [`Events`] that the workers have not given to their connections.
 #[derive(Clone, Debug, Default)]
 pub struct Undelivered(Arc<AtomicUsize>);
 

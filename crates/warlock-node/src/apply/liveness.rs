@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use warlock_paxos::{Instant, NodeId, Slot, Span, mutant};
-use warlock_store::limits::PRESENCE_PATIENCE_MS;
-use warlock_store::{Directive, Feature, Presence, Process, Version};
+use warlock_store::{Directive, Presence, Process};
 
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::machine::Machine;
@@ -131,17 +130,9 @@ impl ClientLiveness {
         self.excused_until = self.excused_until.max(took.map(|it| now.after(it.per_mille(4000))));
     }
 
-    /// The master's reports on nodes that owe an answer. Before feature version 5 the state gives
-    /// them up by itself, and the master extends their time while an answer may be on its way.
-    pub(crate) fn report_debts(
-        &mut self,
-        now: Instant,
-        overview: &Overview,
-        version: Version,
-    ) -> Vec<Chunk> {
+    /// The master's reports on nodes that owe an answer.
+    pub(crate) fn report_debts(&mut self, now: Instant, overview: &Overview) -> Vec<Chunk> {
         let way = Span::ZERO.with_round_trips(2, overview.round_trips().longest());
-        let extends =
-            version.has(Feature::AwaitedEntries) && way.millis() > PRESENCE_PATIENCE_MS / 2;
         let (mut before, mut reports) = (mem::take(&mut self.debts), Vec::new());
         for presence in self.presences.iter().filter(|it| it.is_in_doubt || it.asked_slot.is_some())
         {
@@ -157,15 +148,10 @@ impl ClientLiveness {
             let (owed, is_heard) = (now.since(debt.since), self.is_heard(now, node, overview));
             let id = presence.process.node.to_le_bytes();
             let is_overdue = owed > ANSWER_PATIENCE.plus(way).plus(debt.grace);
-            let report = match version.has(Feature::PatientOffers) {
-                true => (!is_heard || (is_overdue && !mutant!(DebtorStays)))
-                    .then_some(Directive::Overdue(&id)),
-                false => (extends && is_heard && owed < way).then_some(Directive::Awaited(&id)),
-            };
-            if let Some(report) =
-                report.filter(|_| debt.reported.is_none_or(|at| now.since(at) >= REPEATED_AFTER))
+            if (!is_heard || (is_overdue && !mutant!(DebtorStays)))
+                && debt.reported.is_none_or(|at| now.since(at) >= REPEATED_AFTER)
             {
-                reports.push(Chunk::of(report));
+                reports.push(Chunk::of(Directive::Overdue(&id)));
                 debt.reported = Some(now);
             }
             self.debts.insert(node, debt);
@@ -287,24 +273,6 @@ mod tests {
     }
 
     #[test]
-    fn the_master_awaits_a_far_node_for_a_few_round_trips() {
-        let (local, far, patience) = (NodeId::new(1), NodeId::new(2), Span::from_millis(60_000));
-        let members = Membership::new(View::new(1), [1, 2, 3].map(NodeId::new));
-        for (round_trip, expected) in [(1, vec![]), (300, vec![0, 300, 600, 900])] {
-            let own = PeerFacts::default();
-            let mut overview =
-                Overview::new(local, String::new(), &members, [].into(), own, patience);
-            overview.note_peer(at(0), far, Some(PeerFacts::default()));
-            overview.note_heartbeat(at(0), far, &Heartbeat::first(View::new(1)), Slot::FIRST);
-            overview.note_round_trips([(far, Span::from_millis(round_trip))].into_iter().collect());
-            let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
-            let is_reported =
-                |ms: &u64| !liveness.report_debts(at(*ms), &overview, Version::new(4)).is_empty();
-            assert_eq!((0..5000).step_by(100).filter(is_reported).collect::<Vec<_>>(), expected);
-        }
-    }
-
-    #[test]
     fn a_question_is_answered_once_unless_the_answer_is_lost() {
         let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
         assert!(liveness.report_alive(at(0), Slot::new(6)).is_none(), "it is for another start");
@@ -333,7 +301,7 @@ mod tests {
                     liveness.note_step(now, at(30_000 + ms - step));
                 }
                 liveness.presences[0].reached_slot = u64::from(*ms >= answer);
-                !liveness.report_debts(now, &overview, Version::NEWEST).is_empty()
+                !liveness.report_debts(now, &overview).is_empty()
             };
             assert_eq!((0..200_000).step_by(100).find(is_reported), Some(given_up), "{step} ms");
         }

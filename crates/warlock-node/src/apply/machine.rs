@@ -12,9 +12,7 @@ pub(crate) mod timesheet;
 use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, Origin, Slot};
 use warlock_resp::RequestSpans;
 use warlock_store::entry::{Entries, Kind};
-use warlock_store::{
-    Applier, BatchOptions, BatchOutcome, Feature, Fetch, MALFORMED, Process, Reader, Version,
-};
+use warlock_store::{Applier, BatchOptions, BatchOutcome, Fetch, MALFORMED, Process, Reader};
 
 use self::delivery::{BatchDelivery, Delivery, recorder};
 pub use self::outboxes::ReplyLimits;
@@ -185,8 +183,7 @@ impl Machine {
     }
 
     fn begin(&mut self, slot: Slot, batch: &Batch) -> warlock_store::Stamp {
-        let has_budget = Version::new(self.feature_version().number()).has(Feature::Postponement);
-        self.options.event_bytes = Some(self.delivery.outboxes.begin_batch(has_budget));
+        self.options.event_bytes = Some(self.delivery.outboxes.event_room());
         self.delivery.logged_slot = (!self.is_repeating).then_some(slot);
         recorder(&mut self.applier).monitor(self.options.is_monitored);
         // A gap filled later may carry a later stamp than the recovered slots behind it.

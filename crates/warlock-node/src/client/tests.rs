@@ -628,17 +628,19 @@ fn a_watch_that_the_log_has_not_confirmed_misses_no_change() {
 }
 
 #[test]
-fn at_version_1_keys_are_watched_as_a_read_would_see_them() {
-    let mut desk = Desk::at_version(Limits::DEFAULT, 1);
-    desk.receive("WATCH k\r\nMULTI\r\n");
-    assert_eq!(desk.replies(), "", "this node may lack what was acknowledged before");
-    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
-    desk.connection.pipeline.on_indexed(1, true, &mut desk.turn);
-    assert_eq!(desk.replies(), "+OK\r\n+OK\r\n");
-    desk.receive("DISCARD\r\nWATCH k\r\n");
-    desk.finish();
-    desk.connection.pipeline.on_indexed(2, false, &mut desk.turn);
-    assert_eq!(desk.replies(), "+OK\r\n+OK\r\n", "whoever does not look would miss a conflict");
+fn below_the_floor_nothing_is_read_or_reaches_the_log() {
+    for version in 1..warlock_store::FEATURE_FLOOR {
+        let mut desk = Desk::at_version(Limits::DEFAULT, version);
+        desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
+        for line in ["GET k", "SET k v", "WATCH k", "ACL SETUSER a", "CONFIG SET maxmemory 1mb"] {
+            desk.receive(&format!("{line}\r\n"));
+            let reply = desk.replies();
+            assert!(reply.starts_with("-LOADING"), "{line} at version {version}: {reply}");
+            assert!(desk.finish().is_empty(), "{line} at version {version}");
+        }
+        desk.receive("INFO persistence\r\n");
+        assert!(desk.replies().contains("loading:1"));
+    }
 }
 
 #[test]
@@ -654,7 +656,7 @@ fn a_lock_request_before_the_first_batch_waits_and_carries_its_arrival() {
     let mut desk = Desk::without_batch(1, Pose::Own, Limits::DEFAULT);
     desk.receive("LOCK.ACQUIRE report a PX 600\r\n");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
-    desk.apply_first_batch(2);
+    desk.apply_first_batch(warlock_store::FEATURE_VERSION);
     desk.answer(Answer::Indexed { ticket: 1, allowed: true });
     let [WorkerRequest::Write(chunk)] = desk.finish() else { panic!("nothing is proposed") };
     let mut spans = RequestSpans::default();

@@ -6,6 +6,7 @@ mod clock_note;
 pub(crate) mod disaster;
 pub(crate) mod dropped;
 pub(crate) mod error;
+pub(crate) mod floor;
 pub(crate) mod flushed;
 pub(crate) mod history;
 mod kept_log;

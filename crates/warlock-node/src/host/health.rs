@@ -13,6 +13,7 @@ use crate::api::operations::OperatorError;
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::Shared;
 use crate::apply::runner::BatchRunner;
+use crate::cluster::floor;
 use crate::cluster::operator::checks::Checks;
 use crate::health::capacity::Capacity;
 use crate::health::disk_reads::DiskReads;
@@ -20,7 +21,7 @@ use crate::health::divergence::Divergence;
 use crate::health::overview::Overview;
 use crate::snapshot::transfers::Transfers;
 use crate::statistics::report::Report;
-use crate::status::{NodeStatus, Role, Status};
+use crate::status::{Role, Status};
 
 const NO_CERTIFICATE: &str = "the cluster requires TLS of clients, and this node has no \
                               certificate: set tls.cert_file and tls.key_file, and restart it";
@@ -143,8 +144,9 @@ impl Health {
         transfers.describe(&mut status);
         self.describe_read_lease(now, &mut status);
         status.unready = status.unready.or_else(|| self.overview.waiting_for_vote(now));
-        let is_level = |it: &NodeStatus| it.id == status.local && it.applied > 0 && it.lag == 0;
-        if status.unready.is_none() && status.nodes.iter().any(is_level) {
+        let awaits_floor = || self.shared.is_below_floor().then(|| floor::reason(&status));
+        status.unready = status.unready.clone().or_else(awaits_floor);
+        if status.unready.is_none() && status.is_level() {
             self.shared.logins.note_users_known();
         }
         status.unready = status.unready.or_else(|| Some(self.shared.closure()?.reason().into()));

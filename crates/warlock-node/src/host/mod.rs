@@ -325,6 +325,7 @@ impl Host {
         self.uses.learn(now, &self.health, self.runner.applied(), out);
         self.health.sample_activity(now, out);
         self.operating.expire(now, out);
+        self.pursue_floor(now, out);
         self.with_queries(now, out, Queries::handle_tick);
         answer_all(self.proposing.replication.take_due(now, &self.health.overview), out);
         self.proposing.follow_distance(now, &self.health.overview);

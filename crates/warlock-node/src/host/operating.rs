@@ -9,6 +9,7 @@ use crate::api::notes::{Note, NoteKind};
 use crate::api::operations::{Client, MembershipRequest, Operation, OperatorError};
 use crate::api::roles::ToLeader;
 use crate::api::worker::Answer;
+use crate::cluster::floor::Floor;
 use crate::cluster::operator::Operations;
 use crate::cluster::operator::changes::ChangeReply;
 use crate::cluster::operator::checks::Checks;
@@ -23,12 +24,13 @@ pub(super) struct Operating {
     pub(super) operations: Operations,
     pub(super) queries: Queries,
     pub(super) succession: Succession,
+    pub(super) floor: Floor,
 }
 
 impl Operating {
     pub(super) fn new(node: NodeId, workers: usize) -> Self {
-        let (operations, succession) = Default::default();
-        Self { node, operations, queries: Queries::new(workers), succession }
+        let (operations, succession, floor) = Default::default();
+        Self { node, operations, queries: Queries::new(workers), succession, floor }
     }
 
     /// Drops what a client that has left has asked for.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Fate, Instant, NodeId};
-use warlock_store::{Directive, Feature};
+use warlock_store::Directive;
 
 use super::{Effect, HostOptions, answer_all, count};
 use crate::api::replies::{NOT_EXECUTED, UNKNOWN};
@@ -135,8 +135,7 @@ impl Proposing {
         out: &mut Vec<Effect>,
     ) {
         let acts = std::mem::take(&mut *self.shared.acts.lock());
-        let has_users = self.shared.store.has(Feature::Users);
-        if has_users && overview.master().is_some() {
+        if !self.shared.is_below_floor() && overview.master().is_some() {
             for act in acts {
                 self.submit(now, Chunk::of(Directive::Admin(&act.encode())), out);
             }

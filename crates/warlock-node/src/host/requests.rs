@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use warlock_errors::ErrorCode;
-use warlock_paxos::{Instant, Membership, NodeId, Refusal, Slot};
-use warlock_store::{Directive, Feature};
+use warlock_paxos::{Ballot, Instant, Membership, NodeId, Refusal, Slot};
+use warlock_store::Directive;
 use warlock_wal::ClusterId;
 
 use super::operating::{answer, deliver, transfer};
@@ -142,17 +142,12 @@ impl Host {
         match operation {
             Operation::Transfer(to) => return transfer(&checks, to, out).map(Some),
             Operation::Relayed(words) => {
-                let can_relay = self.shared.store.has(Feature::OperatorRelay);
-                let Some(master) =
-                    self.health.overview.master().filter(|it| it.node != self.node && can_relay)
+                let Some(master) = self.health.overview.master().filter(|it| it.node != self.node)
                 else {
                     let operation = Operation::of_relayed(&words).ok_or(OperatorError::NoMaster)?;
                     return self.start_operation(now, client, operation, out);
                 };
-                let view = self.health.overview.membership().view();
-                let body = self.operating.operations.relay.ask(now, client, (master, view), words);
-                let note = Note { kind: NoteKind::Operation, body };
-                out.push(Effect::SendNote { to: master.node, note });
+                self.relay(now, Some(client), master, words, out);
             }
             Operation::FinishUpgrade => {
                 let newest = self.runner.supported();
@@ -193,6 +188,37 @@ impl Host {
             }
         }
         Ok(None)
+    }
+
+    /// Asks for the leadership if the master keeps the cluster below the floor.
+    pub(super) fn pursue_floor(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        let overview = &self.health.overview;
+        let master = overview.master().filter(|master| {
+            self.shared.is_below_floor()
+                && master.node != self.node
+                && overview.membership().is_voter(self.node)
+                && self.shared.status.lock().is_level()
+        });
+        if self.operating.floor.is_due(now, master.is_some())
+            && let Some(master) = master
+        {
+            self.relay(now, None, master, vec!["TRANSFER".into(), self.node.to_string()], out);
+        }
+    }
+
+    /// Passes the arguments of a `WARLOCK` command to the master.
+    fn relay(
+        &mut self,
+        now: Instant,
+        client: Option<Client>,
+        master: Ballot,
+        words: Vec<String>,
+        out: &mut Vec<Effect>,
+    ) {
+        let view = self.health.overview.membership().view();
+        let body = self.operating.operations.relay.ask(now, client, (master, view), words);
+        let note = Note { kind: NoteKind::Operation, body };
+        out.push(Effect::SendNote { to: master.node, note });
     }
 
     /// Asks the log for permission to reset this node.

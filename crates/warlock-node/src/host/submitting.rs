@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Fate, Instant, Shortage};
-use warlock_store::{Directive, Feature, Scarcity, Version};
+use warlock_store::{Directive, Scarcity};
 
 use super::{Effect, Host, TICK, count};
 use crate::api::roles::{ToLeader, ToReplica};
@@ -47,11 +47,9 @@ impl Host {
     /// What so many nodes are out of that writes are refused.
     fn scarcity(&self) -> Option<Scarcity> {
         self.shared.lacks_room.load(Ordering::Relaxed).then(|| {
-            match self.shared.store.has(Feature::Tenants)
-                && !self.health.overview.lacks(Shortage::Disk)
-            {
-                true => Scarcity::Memory,
-                false => Scarcity::DiskOrMemory,
+            match self.health.overview.lacks(Shortage::Disk) {
+                true => Scarcity::DiskOrMemory,
+                false => Scarcity::Memory,
             }
         })
     }
@@ -105,8 +103,7 @@ impl Host {
             let (liveness, overview) = (&mut self.proposing.liveness, &self.health.overview);
             self.runner.busy_since().inspect(|since| liveness.note_step(now, *since));
             let mut reports = liveness.report_absent(now, overview);
-            let version = Version::new(self.shared.store.feature_version());
-            reports.extend(liveness.report_debts(now, overview, version));
+            reports.extend(liveness.report_debts(now, overview));
             reports.into_iter().for_each(|chunk| self.proposing.submit(now, chunk, out));
         }
         let is_relayed = has_audience && !self.health.overview.answers(now, master.node);
@@ -133,8 +130,8 @@ impl Host {
             Instant::earliest([paused_at, self.shared.stalls.renewals_wait_since(now)])
             && self.runner.has_leases()
             && self.health.overview.master().is_some()
-            && let Some(arrival) = self.shared.arrival(now, since, ConnectionId(0))
         {
+            let arrival = self.shared.arrival(now, since, ConnectionId(0));
             self.enqueue(now, Chunk::nudge(Some(arrival)), out);
         }
     }

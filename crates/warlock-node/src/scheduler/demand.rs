@@ -1,7 +1,7 @@
 //! What a node knows of an entry before the log has executed it.
 
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, Feature, Reader};
+use warlock_store::CommandSpec;
 
 use super::CostKey;
 
@@ -13,21 +13,17 @@ pub(crate) struct Demand {
     pub(crate) cost_key: Option<CostKey>,
     /// It may look at much more than its words name.
     pub(crate) is_heavy: bool,
-    /// It may cause much work or a long reply, and the feature version has no budget for a batch.
-    pub(crate) is_unmetered: bool,
 }
 
 impl Demand {
     #[inline]
-    pub(crate) fn of(spec: &CommandSpec, request: Request<'_>, store: &Reader) -> Self {
+    pub(crate) fn of(spec: &CommandSpec, request: Request<'_>) -> Self {
         const ARGUMENT_HEAD: usize = 16;
         let length = request.args().map(|argument| argument.len() + ARGUMENT_HEAD).sum();
         let (spec, request) = spec.innermost(&request).unwrap_or((spec, request));
         let cost_key = CostKey::of(spec, request);
         let is_heavy = cost_key.is_some() && !spec.runs_script();
-        let is_unmetered = !store.has(Feature::Postponement)
-            && (is_heavy || spec.class == Class::Read || spec.returns_value(&request));
-        Self { length, cost_key, is_heavy, is_unmetered }
+        Self { length, cost_key, is_heavy }
     }
 
     /// That of an entry which is no command on data.
@@ -39,6 +35,5 @@ impl Demand {
     pub(crate) fn add(&mut self, next: Self) {
         self.cost_key = next.cost_key.map(|key| key.after(self.cost_key)).or(self.cost_key);
         self.is_heavy |= next.is_heavy;
-        self.is_unmetered |= next.is_unmetered;
     }
 }

@@ -118,7 +118,7 @@ impl Scheduler {
     #[inline]
     pub(crate) fn runs_alone(&self, user: User, demand: &Demand, backend: StorageKind) -> bool {
         let key = demand.cost_key.filter(|_| demand.is_heavy && !backend.is_metered());
-        demand.is_unmetered || key.is_some_and(|key| self.cost(user, key).is_some())
+        key.is_some_and(|key| self.cost(user, key).is_some())
     }
 
     pub(crate) fn apply(&self, application: Application, now: Instant) -> Verdict {

@@ -13,9 +13,7 @@ use warlock_store::{Applier, entry};
 
 // Whoever includes this file says what `warlock-node` is called there.
 use super::node_crate::Shared;
-use super::node_crate::api::worker::{
-    Answer, Chunk, ConnectionId, Replies, Undelivered, WorkerRequest,
-};
+use super::node_crate::api::worker::{Answer, Chunk, ConnectionId, Replies, WorkerRequest};
 use super::node_crate::client::limits::Limits;
 use super::node_crate::client::{
     Connection, Front, Identity, Pose, ProcessFacts, Surroundings, Turn,
@@ -178,7 +176,7 @@ impl Desk {
         }
         assert!(entries.next(&mut spans).is_none(), "an entry without a call");
         self.applier.end_batch();
-        Answer::Replies(Replies::new(bytes, ends, &Undelivered::default()))
+        Answer::Replies(Replies::new(bytes, ends))
     }
 }
 

@@ -27,5 +27,8 @@ fn a_program_that_is_too_old_for_its_data_says_so() {
 }
 
 fn old_options() -> RecoveryOptions<'static> {
-    RecoveryOptions { feature_version: FeatureVersion::FIRST, ..options(7) }
+    RecoveryOptions {
+        feature_version: FeatureVersion::new(warlock_store::FEATURE_FLOOR),
+        ..options(7)
+    }
 }

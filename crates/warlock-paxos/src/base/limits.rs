@@ -57,7 +57,7 @@ pub const ACCEPTED_BYTES_MAX: usize = 256 * 1024 * 1024;
 pub const PVALUE_OVERHEAD_BYTES: usize = 256;
 
 /// Bytes of pvalues in a promise that is sent as one message. The remainder of the message is
-/// for the other fields. A larger promise is sent in parts, which release 0.1.0 cannot receive.
+/// for the other fields. A larger promise is sent in parts.
 pub const PROMISE_BYTES_MAX: usize = MESSAGE_LENGTH_MAX - 64 * 1024;
 
 /// Bytes of pvalues in one part of a promise. A single larger pvalue is sent alone. A part must

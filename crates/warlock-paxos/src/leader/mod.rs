@@ -230,6 +230,15 @@ impl Leader {
         self.context.upgrade.set_manual();
     }
 
+    /// Makes every batch that this node creates as master request at least `floor`. Recovered
+    /// batches keep their stamps. The host must admit no peer that does not support `floor`.
+    ///
+    /// # Panics
+    /// If this node does not support it.
+    pub fn set_feature_floor(&mut self, floor: FeatureVersion) {
+        self.context.upgrade.set_floor(floor);
+    }
+
     /// Requests the newest feature version that every member supports, if this node leads. The
     /// request is lost if it steps down before the next batch is decided.
     pub fn finish_upgrade(&mut self, now: Instant) {

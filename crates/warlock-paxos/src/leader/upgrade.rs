@@ -25,17 +25,32 @@ impl Support {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Upgrade {
     own: Support,
+    /// The version that a master requests whatever the members support and the operator wishes.
+    floor: FeatureVersion,
     /// Until when the first election of a new cluster waits for members that were not heard.
     waits_until: Instant,
 }
 
 impl Upgrade {
     pub(super) const fn new(newest: FeatureVersion, waits_until: Instant) -> Self {
-        Self { own: Support { newest, is_manual: false }, waits_until }
+        Self {
+            own: Support { newest, is_manual: false },
+            floor: FeatureVersion::FIRST,
+            waits_until,
+        }
     }
 
     pub(super) const fn set_manual(&mut self) {
         self.own.is_manual = true;
+    }
+
+    pub(super) fn set_floor(&mut self, floor: FeatureVersion) {
+        assert!(floor <= self.own.newest, "this node does not support its floor, {floor}");
+        self.floor = floor;
+    }
+
+    pub(super) const fn floor(&self) -> FeatureVersion {
+        self.floor
     }
 
     pub(super) const fn wait_until(&mut self, deadline: Instant) {
@@ -100,7 +115,7 @@ mod tests {
             (auto, Some(manual), 3, 1),
             (manual, Some(auto), 3, 1),
         ] {
-            let upgrade = Upgrade { own, waits_until: Instant::from_nanos(0) };
+            let upgrade = Upgrade { own, ..Upgrade::new(own.newest, Instant::from_nanos(0)) };
             let others = || [Some(auto), other].into_iter();
             let found = [upgrade.supported(others()), upgrade.automatic(others())];
             assert_eq!(

@@ -3,8 +3,6 @@
 //! The transport adds length and checksum. It also negotiates the version with each peer, so that a
 //! cluster can be upgraded one node at a time.
 
-mod v1;
-
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -24,7 +22,7 @@ use crate::wire::{
 pub const MESSAGE_VERSION: u8 = 2;
 
 /// Oldest version of the message encoding that this build speaks.
-pub const MESSAGE_VERSION_MIN: u8 = 1;
+pub const MESSAGE_VERSION_MIN: u8 = 2;
 
 /// Version of the encoding of a [`MembershipRecord`].
 const MEMBERSHIP_VERSION: u8 = 1;
@@ -67,12 +65,10 @@ pub fn encode(message: &Message, version: u8, out: &mut Vec<u8>) {
         // Otherwise the field behind the batch would make the vector grow, and copy the batch.
         out.reserve(p2a.batch.as_bytes().len() + size_of::<Message>());
     }
+    assert!(version == MESSAGE_VERSION, "message version {version} was not offered");
     out.put_u8(version);
-    match version {
-        1 => v1::serialize(message, out),
-        MESSAGE_VERSION => serialize(message, out),
-        _ => panic!("message version {version} was not offered"),
-    }
+    config::serialize_into(out, message, CONFIGURATION)
+        .expect("every message value has an encoding");
 }
 
 /// Like [`encode`], but does not copy the batch of a `P2a` or the commands of a `Propose` if they
@@ -105,23 +101,15 @@ pub fn encode_around<'a>(
     Some((at, content))
 }
 
-fn serialize(message: &Message, out: &mut Vec<u8>) {
-    config::serialize_into(out, message, CONFIGURATION)
-        .expect("every message value has an encoding");
-}
-
-fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
-    config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)
-}
-
 /// Decodes what [`encode`] wrote, and validates every number, batch and membership in it.
 ///
 /// # Errors
 /// [`DecodeError`] for anything else.
 pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
     let message = match bytes.split_first().ok_or(DecodeError::Empty)? {
-        (1, body) => v1::deserialize(body)?,
-        (&MESSAGE_VERSION, body) => deserialize(body)?,
+        (&MESSAGE_VERSION, body) => {
+            config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)?
+        }
         (&version, _) => return Err(DecodeError::Version(version)),
     };
     let sound = highest_number(&message) < NUMBERS_END && contents_are_well_formed(&message);

@@ -69,12 +69,6 @@ pub enum Message {
 }
 
 impl Message {
-    /// Whether a connection of this message version can carry the message. If not, it is dropped.
-    #[must_use]
-    pub const fn exists_in(&self, version: u8) -> bool {
-        version >= 2 || !matches!(self, Self::Note(_) | Self::Holding(_) | Self::ReadLease(_))
-    }
-
     /// The feature version that a node must support to record or execute the batches in the
     /// message.
     #[must_use]
@@ -172,7 +166,7 @@ pub struct P1b {
     /// The first slot of the next part; `None` if no pvalue follows those in this message.
     pub rest: Option<Slot>,
     /// The holders that may have a read lease of a lower ballot, and for how long at most on the
-    /// receiver's clock (R5). Since message version 2.
+    /// receiver's clock (R5).
     pub holders: Vec<(Holder, Span)>,
 }
 
@@ -324,15 +318,14 @@ pub struct Heartbeat {
     pub feature_version: FeatureVersion,
     /// The resource that keeps the sender from taking more data.
     pub shortage: Option<Shortage>,
-    /// The feature version must not rise until an operator says so. Since message version 2.
+    /// The feature version must not rise until an operator says so.
     pub is_upgrade_manual: bool,
-    /// The sender's priority while it leads or is fit to, else 0. Since message version 2.
+    /// The sender's priority while it leads or is fit to, else 0.
     pub priority: u32,
-    /// How long a lease is for the sender. Since message version 2: without it, both ends have the
-    /// same lease in their settings.
+    /// How long a lease is for the sender.
     pub lengths: Option<LeaseLengths>,
     /// The holders to which the master may grant a read lease once a quorum has granted this round
-    /// (R3). Since message version 2.
+    /// (R3).
     pub holders: Vec<Named>,
 }
 
@@ -401,8 +394,7 @@ pub struct Ack {
     pub fault: Option<(Fault, Span)>,
     /// The acceptor has just started and promises no new ballot yet (L2).
     pub silent: bool,
-    /// The length of the granted lease, which may be less than was asked for (L1). Since message
-    /// version 2: without it, both ends have the same lease in their settings.
+    /// The length of the granted lease, which may be less than was asked for (L1).
     pub length: Option<Span>,
 }
 

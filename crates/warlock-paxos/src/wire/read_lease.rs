@@ -1,5 +1,4 @@
-//! The messages of read leases, which exist since message version 2. See
-//! `docs/internals/read-leases.md`.
+//! The messages of read leases. See `docs/internals/read-leases.md`.
 
 use core::fmt;
 

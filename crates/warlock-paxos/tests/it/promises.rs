@@ -134,18 +134,3 @@ fn a_request_for_a_later_part_makes_no_promise() {
     let mut acceptor = acceptor(3, 2..100);
     assert_eq!(reply(&mut acceptor, Some(Slot::new(50)), MESSAGE_VERSION).promised, OLD);
 }
-
-#[test]
-fn surplus_bytes_do_not_make_a_part_in_version_1() {
-    let mut bytes = Vec::new();
-    encode(&Message::P1a(P1a { ballot: NEW, decided: Slot::FIRST, rest: None }), 1, &mut bytes);
-    bytes.extend([1, 5, 0, 0, 0, 0, 0, 0]);
-    assert!(decode(&bytes).is_err());
-}
-
-#[test]
-fn the_last_release_gets_a_whole_promise_or_a_refusal() {
-    let whole = reply(&mut acceptor(3, 2..40), None, 1);
-    assert_eq!((whole.promised, whole.pvalues.len()), (NEW, 38));
-    assert!(reply(&mut acceptor(3, 2..100), None, 1).promised < NEW);
-}

@@ -342,34 +342,9 @@ proptest! {
     }
 
     #[test]
-    fn read_leases_survive_the_wire_and_need_message_version_2(message in read_leases()) {
-        for version in [1, 2] {
-            let mut bytes = Vec::new();
-            encode(&message, version, &mut bytes);
-            prop_assert_eq!(decode(&bytes).ok(), (version == 2).then(|| message.clone()));
-        }
-    }
-
-    #[test]
-    fn version_1_loses_the_manual_upgrade_and_refuses_for_a_part(mut message in messages()) {
+    fn read_leases_survive_the_wire(message in read_leases()) {
         let mut bytes = Vec::new();
-        encode(&message, 1, &mut bytes);
-        if let Message::Heartbeat(heartbeat) = &mut message {
-            heartbeat.is_upgrade_manual = false;
-            heartbeat.priority = 0;
-            heartbeat.lease &= std::mem::take(&mut heartbeat.holders).is_empty();
-            heartbeat.lengths = None;
-        } else if let Message::Ack(ack) = &mut message {
-            ack.length = None;
-        } else if let Message::P1a(p1a) = &mut message {
-            p1a.rest = None;
-        } else if let Message::P1b(p1b) = &mut message {
-            p1b.first = Slot::FIRST;
-            let had_holders = !std::mem::take(&mut p1b.holders).is_empty();
-            if p1b.rest.take().is_some() || had_holders {
-                (p1b.promised, p1b.pvalues) = (Ballot::ZERO, Vec::new());
-            }
-        }
+        encode(&message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
         prop_assert_eq!(decode(&bytes), Ok(message));
     }
 
@@ -493,11 +468,11 @@ fn a_heartbeat_names_a_limited_number_of_holders() {
 }
 
 #[test]
-fn a_note_has_a_limit_and_needs_message_version_2() {
+fn a_note_has_a_limit() {
     let most = warlock_paxos::limits::NOTE_LENGTH_MAX;
-    for (length, version, is_taken) in [(most, 2, true), (most + 1, 2, false), (1, 1, false)] {
+    for (length, is_taken) in [(most, true), (most + 1, false)] {
         let (note, mut bytes) = (Message::Note(vec![7; length].into()), Vec::new());
-        encode(&note, version, &mut bytes);
-        assert_eq!(decode(&bytes).ok(), is_taken.then_some(note), "{length} in {version}");
+        encode(&note, warlock_paxos::MESSAGE_VERSION, &mut bytes);
+        assert_eq!(decode(&bytes).ok(), is_taken.then_some(note), "{length}");
     }
 }

@@ -49,9 +49,8 @@ impl Record {
     /// The record of a service, with the peer address of its node.
     fn of_service(service: &ResolvedService) -> Option<(Self, SocketAddr)> {
         let text = |name| service.get_property_val_str(name);
-        // A cache also has the earlier addresses of a host. Release 0.2.0 announces no `ip`.
-        let of_host = || service.get_addresses().iter().map(|it| it.to_ip_addr()).min();
-        let ip = text("ip").and_then(|it| it.parse().ok()).or_else(of_host)?;
+        // A cache also has the earlier addresses of a host.
+        let ip = text("ip")?.parse().ok()?;
         let record = Self {
             cluster: text("cluster")?.to_owned(),
             name: text("name")?.to_owned(),

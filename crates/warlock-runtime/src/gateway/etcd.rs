@@ -17,7 +17,6 @@ use warlock_node::Shared;
 use warlock_node::client::{Origin, may_be_paced};
 use warlock_node::status::{Role, State};
 use warlock_settings::{EtcdSettings, Settings};
-use warlock_store::Feature;
 
 use super::port::{ApiThread, adopt, connect, user_of};
 use super::tables::EtcdTables;
@@ -214,10 +213,6 @@ impl Cluster for Host {
 
     fn hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String> {
         self.shared.store.etcd().hash(revision)
-    }
-
-    fn has_lease_addresses(&self) -> bool {
-        self.shared.store.has(Feature::EtcdLeaseAddresses)
     }
 
     fn has_users(&self) -> bool {

@@ -329,6 +329,9 @@ async fn answer(
             newcomer::answer::join(context, request).await.ok_or(Closed::Stopping)?
         }
         Purpose::Bootstrap(mut statement) => {
+            if let Err(mismatch) = program {
+                return Ok(Reply::refusal(&mismatch));
+            }
             statement.terms.has_token = proof == Proof::Founder;
             let (reply, replied) = oneshot::channel();
             context.report(PeerEvent::Bootstrap { statement, reply });

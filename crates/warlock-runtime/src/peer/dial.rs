@@ -252,6 +252,10 @@ impl Dialer {
                 expect_acknowledgements(stream.socket(), began.elapsed())
                     .map_err(DialError::Connect)?;
                 let record = async {
+                    if version < warlock_paxos::MESSAGE_VERSION_MIN.into() {
+                        let program = accept.software.clone();
+                        return Err(Mismatch::Unsupported { node: peer, program }.into());
+                    }
                     check_member(&context.membership.lock(), peer, accept.incarnation)?;
                     // A renewal is used only with the boot that the old connection has recorded.
                     // The identity file may wait for a disk that hangs.

@@ -220,7 +220,8 @@ mod tests {
                     Message::Propose(Propose { ballot, origin, previous: Some(3), commands }),
                 ),
             ];
-            for ((content, message), version) in messages.iter().flat_map(|it| [(it, 1), (it, 2)]) {
+            let version = warlock_paxos::MESSAGE_VERSION;
+            for (content, message) in &messages {
                 let mut payload = Vec::new();
                 warlock_paxos::encode(message, version, &mut payload);
                 let length = u32::try_from(payload.len()).unwrap().to_le_bytes();

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use warlock_paxos::{MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN};
+use warlock_paxos::{MESSAGE_LENGTH_MAX, MESSAGE_VERSION};
 
-pub(super) const VERSION_MIN: u16 = MESSAGE_VERSION_MIN as u16;
+/// The oldest version of the handshake. It carries no messages, but a restored or recovered node
+/// must be able to tell a node of any release that its cluster has ended.
+pub(super) const VERSION_MIN: u16 = 1;
 
 /// The newest protocol version, which is that of the message encoding.
 pub(super) const VERSION_MAX: u16 = MESSAGE_VERSION as u16;

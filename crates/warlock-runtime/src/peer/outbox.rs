@@ -325,10 +325,10 @@ mod tests {
     #[test]
     fn a_frame_of_a_newer_version_than_the_connection_is_dropped() {
         let (outbox, from) = (outbox(), warlock_paxos::Slot::FIRST);
-        outbox.state.lock().version = 1;
         let message = warlock_paxos::Message::Learn(warlock_paxos::Learn { from, wait: false });
-        for (version, frames) in [(2, 0), (1, 1)] {
-            outbox.push(frame::encode(&message, version).unwrap());
+        for (older_by, frames) in [(1, 0), (0, 1)] {
+            outbox.state.lock().version = warlock_paxos::MESSAGE_VERSION - older_by;
+            outbox.push(frame::encode(&message, warlock_paxos::MESSAGE_VERSION).unwrap());
             assert_eq!(taken(&outbox).len(), frames);
         }
     }

@@ -267,9 +267,6 @@ impl Transport {
         for link in to.iter().filter_map(|node| links.get(node)) {
             let outbox = &link.lane(lane).outbox;
             let Some(version) = outbox.version_or_count() else { continue };
-            if !message.exists_in(version) {
-                continue;
-            }
             let frame = &mut encoded[usize::from(version)];
             let frame = frame.get_or_insert_with(|| frame::encode(message, version));
             let Some(frame) = frame.clone() else {

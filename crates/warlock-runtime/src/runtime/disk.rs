@@ -14,7 +14,6 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use warlock_node::{Downloader, LogThrottle, Shared, SnapshotEvent, SnapshotJob, SnapshotWorker};
 use warlock_paxos::{NodeId, Record, Slot, SnapshotChunk, Span};
-use warlock_store::Feature;
 use warlock_wal::{FsDisk, Snapshots, Wal, WalError};
 
 use crate::metrics::SharedMetrics;
@@ -163,7 +162,6 @@ fn run_log(
                 let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
                 shared.counters.activity.syncs.observe(Span::from_nanos(nanos));
             }
-            wal.set_late_seals(shared.store.has(Feature::LateSeals));
             wal.note_synced()?;
         }
         if let Some(slot) = covered {

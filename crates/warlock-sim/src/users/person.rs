@@ -294,8 +294,8 @@ impl Line {
 
 /// What an error means; none if no node may give it.
 fn failure(text: &str) -> Option<Answer> {
-    const REFUSALS: [&str; 7] =
-        ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "TRYAGAIN", "UNBLOCKED"];
+    const REFUSALS: [&str; 6] =
+        ["CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "TRYAGAIN", "UNBLOCKED"];
     let code = text.split(' ').next().unwrap_or_default();
     let says = |words: &[&str]| words.iter().any(|it| text.contains(it));
     match code {

@@ -9,7 +9,6 @@ use warlock_checkers::actors::{Actor, Journal, Pace, Phase, Role, SingleCall, St
 use warlock_checkers::check::Violation;
 use warlock_checkers::ledger::{Act, Answer, Ledger, Request};
 use warlock_checkers::random::Random;
-use warlock_store::Feature;
 
 use super::World;
 use super::players::Player;
@@ -340,7 +339,7 @@ impl World {
     /// Tells the journal that the process of a node is about to end.
     pub(super) fn end_for_actors(&mut self, index: NodeIndex) {
         let node = &self.nodes[index];
-        if node.process.as_ref().is_some_and(|it| it.shared.store.has(Feature::Offers)) {
+        if node.process.is_some() {
             self.actors.journal.note_node_ended(node.id.number(), self.time);
         }
     }

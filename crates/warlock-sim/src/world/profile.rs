@@ -274,7 +274,7 @@ impl FaultProfile {
         (profile.has_local_limits, profile.is_upgrade_manual) =
             (local.chance(300), local.chance(400));
         profile.promise_bytes_max = local.pick(&[0, 0, 2_000, PROMISE_BYTES_MAX]);
-        let released = Vec::from_iter(1..warlock_store::FEATURE_VERSION);
+        let released = Vec::from_iter(warlock_store::FEATURE_FLOOR..warlock_store::FEATURE_VERSION);
         profile.old_version = FeatureVersion::new(local.pick(&released));
         profile.draw_holders(seed, options);
         profile.draw_regions(seed);
@@ -430,7 +430,7 @@ impl FaultProfile {
             long_batch: usize::MAX,
             applying: MILLISECOND,
             has_local_limits: false,
-            old_version: FeatureVersion::FIRST,
+            old_version: FeatureVersion::new(warlock_store::FEATURE_FLOOR),
             is_upgrade_manual: false,
             has_priorities: false,
             has_quotas: false,

@@ -1,11 +1,10 @@
-//! Upgrades a cluster node by node, from an earlier feature version to the newest, and rolls nodes
-//! back while the upgrade is not final.
+//! Upgrades a cluster node by node from the last release, and rolls nodes back while the upgrade
+//! is not final.
 //!
-//! An old program is today's, limited to the feature and message versions of a release. The version
+//! An old program is today's, limited to the feature version of the last release. The version
 //! in force is part of the state, so nodes that disagree about it have different digests.
 
-use warlock_paxos::{FeatureVersion, MESSAGE_VERSION, MESSAGE_VERSION_MIN, Slot, Support};
-use warlock_store::{Feature, Version};
+use warlock_paxos::{FeatureVersion, Slot, Support};
 
 use super::World;
 use super::node::SimNode;
@@ -63,15 +62,6 @@ impl World {
     pub(super) fn support(&self, index: NodeIndex) -> Support {
         let newest = self.nodes[index].feature_version;
         Support { newest, is_manual: self.profile.is_upgrade_manual && newest == NEWEST }
-    }
-
-    /// The message version that two machines negotiate.
-    pub(super) fn message_version(&self, ends: [NodeIndex; 2]) -> u8 {
-        let versions = ends.map(|end| Version::new(self.nodes[end].feature_version.number()));
-        match versions.iter().all(|it| it.has(Feature::Notes)) {
-            true => MESSAGE_VERSION,
-            false => MESSAGE_VERSION_MIN,
-        }
     }
 
     /// Whether every machine runs today's program from now on.

@@ -11,7 +11,6 @@ use warlock_rdb::Formats;
 use warlock_resp::Request;
 
 use super::spec::CommandSpec;
-use super::step::Function;
 
 /// The version of Redis that clients are told. They choose commands by it, and a backing Redis
 /// may lack the newer ones.
@@ -29,8 +28,6 @@ struct Differences {
     missing_directives: &'static [&'static str],
     /// Cluster settings, eviction policies and notifications that it lacks.
     missing_settings: &'static [&'static str],
-    /// Commands that have other options or results, with their implementation in this version.
-    functions: &'static [(&'static str, Function)],
     /// Commands that take exactly so many words, and more in later versions.
     lengths: &'static [(&'static str, u8)],
     /// Subcommands that `HELP` describes in other words.
@@ -80,7 +77,6 @@ static EARLIER: &[Differences] = &[
             "volatile-lru",
             "volatile-lfu",
         ],
-        functions: &[],
         lengths: &[("lock.force", 3)],
         summaries: &[
             ("object|freq", "Get how often a key is used; never known here"),
@@ -103,7 +99,6 @@ static EARLIER: &[Differences] = &[
         ],
         missing_directives: &[],
         missing_settings: &["allkeys-lrm", "volatile-lrm", "overwritten", "etcd-history-bytes"],
-        functions: &[],
         lengths: &[],
         summaries: &[],
     },
@@ -113,7 +108,6 @@ static EARLIER: &[Differences] = &[
         missing_commands: &[],
         missing_directives: &["RESUME"],
         missing_settings: &["batch-budget", "etcd-renew-by-address"],
-        functions: &[],
         lengths: &[],
         summaries: &[],
     },
@@ -123,7 +117,15 @@ static EARLIER: &[Differences] = &[
         missing_commands: &[],
         missing_directives: &["OVERDUE"],
         missing_settings: &["clock-free-reads"],
-        functions: &[],
+        lengths: &[],
+        summaries: &[],
+    },
+    // Release 0.5.0.
+    Differences {
+        version: 5,
+        missing_commands: &[],
+        missing_directives: &[],
+        missing_settings: &[],
         lengths: &[],
         summaries: &[],
     },
@@ -151,9 +153,6 @@ pub(crate) trait Legacy: Copy {
 
     /// The payloads that `RESTORE` and `FUNCTION RESTORE` take.
     fn dump_formats(self) -> Formats;
-
-    /// What executes the command in this version.
-    fn function(self, spec: &CommandSpec) -> Option<Function>;
 }
 
 impl Legacy for Version {
@@ -207,18 +206,6 @@ impl Legacy for Version {
         } else {
             Formats::Redis7
         }
-    }
-
-    #[inline]
-    fn function(self, spec: &CommandSpec) -> Option<Function> {
-        if self.is_newest() {
-            return spec.execution.function;
-        }
-        let mut replaced = differences(self).flat_map(|it| it.functions);
-        replaced
-            .find(|(name, _)| *name == spec.name)
-            .map(|(_, old)| *old)
-            .or(spec.execution.function)
     }
 }
 

@@ -19,7 +19,6 @@ use warlock_lua::Chunk;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::args::Args;
-use super::legacy::Legacy as _;
 use super::script_call::{Call, Known, Sha};
 use super::spec::{Class, CommandSpec, ConnectionCommand, Property, help_in};
 use super::{REPLY_TOO_LONG, parse_integer};
@@ -150,10 +149,9 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             outlook.check()?;
         }
         self.scope.judges_feeds = spec.may_name_keys();
-        let function = self.scope.shared.version().function(spec);
         self.scope.tally(|tally| spec.count_before(&self.request, tally));
         self.scope.begin_uses(self.is_read);
-        let outcome = match function {
+        let outcome = match spec.execution.function {
             Some(function) => function(self),
             None => {
                 let function = spec.execution.hosted.expect("the log has commands on data");

@@ -15,7 +15,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::NO_BOOT;
 use crate::layout::LOG_END_FILE;
-use crate::limits::{PAGE, PAGE_BYTES, SECTOR};
+use crate::limits::{PAGE, PAGE_BYTES};
 use crate::log::mark::MARK_LENGTH;
 
 const MAGIC: &[u8; 8] = b"WLKlgend";
@@ -155,22 +155,12 @@ impl<F: DiskFile> EndFile<F> {
     }
 
     /// Notes that every frame up to this one is durable. Losing power may lose the note.
-    pub(crate) fn note_frame(
-        &self,
-        frame: u64,
-        noted: Option<&NotedHeader>,
-    ) -> Result<(), IoError> {
-        let (version, length) = match noted {
-            Some(_) => (WITH_HEADER_VERSION, WITH_HEADER_LENGTH),
-            None => (VERSION, SECTOR),
-        };
-        let mut block = block::begin(NEWEST_MAGIC, version);
+    pub(crate) fn note_frame(&self, frame: u64, noted: &NotedHeader) -> Result<(), IoError> {
+        let mut block = block::begin(NEWEST_MAGIC, WITH_HEADER_VERSION);
         block.put_u64_le(frame);
-        if let Some(NotedHeader { position, header }) = noted {
-            block.put_u64_le(*position);
-            block.put_slice(header);
-        }
-        let block = block::seal_at(block, length);
+        block.put_u64_le(noted.position);
+        block.put_slice(&noted.header);
+        let block = block::seal_at(block, WITH_HEADER_LENGTH);
         self.file.write_at(&mut [IoSlice::new(&block)], NEWEST_START).doing("write", LOG_END_FILE)
     }
 

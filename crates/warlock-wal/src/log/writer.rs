@@ -1,7 +1,7 @@
 //! Appends to the log, syncs it, and truncates it.
 
 use std::collections::VecDeque;
-use std::io::{self, IoSlice};
+use std::io::IoSlice;
 
 use warlock_paxos::{Ballot, Durable, Record, Slot, mutant};
 
@@ -94,7 +94,6 @@ pub struct Wal<D: Disk> {
     unsealed: Option<(Mark, u64)>,
     /// Its encoded header, as long as `log-end` does not name it.
     unnoted: Option<[u8; MARK_LENGTH]>,
-    seals_late: bool,
     /// The membership after everything appended, and whether it is news to the disk.
     views: StoredMembership,
     views_are_dirty: bool,
@@ -153,7 +152,6 @@ impl<D: Disk> Wal<D> {
             prepared: Prepared::default(),
             unsealed: None,
             unnoted: None,
-            seals_late: false,
             views,
             views_are_dirty: false,
             end,
@@ -165,12 +163,6 @@ impl<D: Disk> Wal<D> {
         };
         wal.note_end(wal.end.end().state_lost)?;
         Ok(wal)
-    }
-
-    /// Lets `log-end` stand in for the seal, if the feature version in force allows that.
-    /// Otherwise the log writes what every release writes.
-    pub const fn set_late_seals(&mut self, are_allowed: bool) {
-        self.seals_late = are_allowed;
     }
 
     /// Gathers a record for the next [`sync`](Self::sync); does no I/O, and shares the batch.
@@ -402,11 +394,10 @@ impl<D: Disk> Wal<D> {
         }
         let end = self.active.position + mark.length;
         self.prepared.note_frame(mark.length);
-        let write = self.page_write();
         let Active { file, name, salt, position, .. } = &self.active;
         let (header, footer) = mark.encode_ends(*salt, *position);
         self.gathered
-            .write(&header, &footer, |parts| write(file, parts, *position))
+            .write(&header, &footer, |parts| file.write_pages_at(parts, *position))
             .doing("write", name)?;
         let synced = match mutant!(LogNotSynced) {
             false => file.sync_data(),
@@ -432,27 +423,18 @@ impl<D: Disk> Wal<D> {
         Ok(())
     }
 
-    /// A seal after each direct write would have to read its page from the disk.
-    fn page_write(&self) -> fn(&D::File, &mut [IoSlice<'_>], u64) -> io::Result<()> {
-        if self.seals_late { DiskFile::write_pages_at } else { DiskFile::write_at }
-    }
-
     fn write_zeros(&mut self) -> Result<(), IoError> {
         let Active { file, name, position, length, .. } = &self.active;
         let Some(due) = self.prepared.take_due(*position, *length) else { return Ok(()) };
         let zeros = &ZEROS[..usize::try_from(due.end - due.start).unwrap_or(ZEROS.len())];
-        self.page_write()(file, &mut [IoSlice::new(zeros)], due.start).doing("write", name)
+        file.write_pages_at(&mut [IoSlice::new(zeros)], due.start).doing("write", name)
     }
 
     fn note_frame(&mut self) -> Result<(), IoError> {
         let (Some(header), Some((mark, position))) = (self.unnoted.take(), self.unsealed) else {
             return Ok(());
         };
-        if self.seals_late {
-            return self.end.note_frame(mark.sequence, Some(&NotedHeader { position, header }));
-        }
-        self.write_seal()?;
-        self.end.note_frame(mark.sequence, None)
+        self.end.note_frame(mark.sequence, &NotedHeader { position, header })
     }
 
     fn seal_frame(&mut self) -> Result<(), IoError> {

@@ -17,9 +17,7 @@ const ROOMY: WalOptions = WalOptions { segment_bytes: 2 * 1024 * 1024, ..OPTIONS
 const LAST: u64 = 60;
 
 fn open<D: Disk>(disk: &D, options: WalOptions) -> Wal<D> {
-    let (mut wal, _) = Wal::open(disk.clone(), options).unwrap();
-    wal.set_late_seals(true);
-    wal
+    Wal::open(disk.clone(), options).unwrap().0
 }
 
 fn write<D: Disk>(wal: &mut Wal<D>, slot: u64, length: usize) {
@@ -62,19 +60,12 @@ fn is_direct(directory: &Path) -> bool {
 }
 
 #[test]
-fn frames_are_direct_unless_they_are_long_or_sealed_at_once() {
+fn frames_are_direct_unless_they_are_long() {
     let directory = tempfile::tempdir().unwrap();
     let has_direct = fcntl_setfl(tempfile::tempfile().unwrap(), OFlags::DIRECT).is_ok();
     let mut wal = open(&FsDisk::open(directory.path()).unwrap(), ROOMY);
-    let frames = [
-        (true, 50, has_direct),
-        (true, DIRECT_BYTES_MAX, false),
-        (true, 200_000, has_direct),
-        (false, 50, false),
-        (true, 50, has_direct),
-    ];
-    for (slot, (seals_late, length, expected)) in (1..).zip(frames) {
-        wal.set_late_seals(seals_late);
+    let frames = [(50, has_direct), (DIRECT_BYTES_MAX, false), (200_000, has_direct)];
+    for (slot, (length, expected)) in (1..).zip(frames) {
         wal.append(&accept(slot, 1, length));
         wal.commit().unwrap();
         assert_eq!(is_direct(directory.path()), expected, "frame {slot}");

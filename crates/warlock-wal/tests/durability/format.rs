@@ -211,7 +211,7 @@ fn end_of_the_log_is_as_described() {
     assert_eq!(newest.number("membership"), 0);
     assert_eq!(newest.number("amnesia"), 0);
     assert_eq!(noted[..8], *b"WLKnewfr");
-    assert_eq!(noted[12..28], [&[1, 0, 0, 0, 0, 2, 0, 0, 2][..], &[0; 7]].concat());
+    assert_eq!(noted[12..28], [&[2, 0, 0, 0, 164, 0, 0, 0, 2][..], &[0; 7]].concat());
 }
 
 #[test]

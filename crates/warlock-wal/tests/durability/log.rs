@@ -83,7 +83,7 @@ fn a_group_costs_one_write_and_one_sync_and_an_empty_one_nothing() {
     wal.commit().unwrap();
     assert_eq!(disk.steps() - before, 2, "replies wait for a write and a sync");
     wal.note_synced().unwrap();
-    assert_eq!(disk.steps() - before, 5, "the seal, the note and the first zeros are not synced");
+    assert_eq!(disk.steps() - before, 4, "the note and the first zeros are not synced");
     assert_eq!(wal.stats().syncs, 1);
     assert_eq!(wal.stats().records, 20);
 }

@@ -62,8 +62,8 @@ fn the_log_is_read_beyond_a_frame_that_was_never_finished() {
         let (mut wal, _) = open(&disk).unwrap();
         write(&mut wal, 1..4);
         wal.append(&accept(4, 1, 9000));
-        // Its frame begins a segment, which takes the first nine steps.
-        disk.crash_at(disk.steps() + 10);
+        // Its frame begins a segment, which takes a seal and nine more steps.
+        disk.crash_at(disk.steps() + 11);
         assert!(wal.sync().is_err());
         let disk = disk.restart(Outcome::Torn);
         let (mut wal, recovered) = open(&disk).unwrap();

@@ -248,11 +248,14 @@ fn an_older_copy_of_the_newest_segment_is_a_lost_one() {
     wal.sync().unwrap();
     let name = segments(&disk).pop().unwrap();
     let content = disk.content(&name).unwrap();
-    wal.append(&accept(2, 3, 50));
+    // `log-end` has the header of the last frame, and of no other.
+    wal.append(&accept(2, 2, 50));
+    wal.sync().unwrap();
+    wal.append(&accept(3, 3, 50));
     wal.close().unwrap();
     replace(&disk, &name, &content);
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-    assert!(recovered.state_lost, "the promise of the last frame is gone");
+    assert!(recovered.state_lost, "the promises of the last frames are gone");
 }
 
 #[test]

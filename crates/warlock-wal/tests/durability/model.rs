@@ -113,8 +113,6 @@ pub(crate) enum Op {
     /// Writes a snapshot of the slots below, and truncates the log to it.
     Snapshot(u64),
     CountStart,
-    /// Late seals are allowed from now on.
-    SealLate,
 }
 
 /// Everything that a node does: promises, accepts, re-accepts, learns, watermarks, snapshots.
@@ -127,9 +125,6 @@ pub(crate) fn workload(rounds: u64) -> Vec<Op> {
             // The slot before is proposed anew by the new master.
             ops.push(Op::Append(accept(slot - 1, round, 100)));
             ops.push(Op::Sync);
-        }
-        if round == 2 {
-            ops.push(Op::SealLate);
         }
         ops.extend([Op::Append(Record::Probe), Op::Sync]);
         for length in [20, 3000, 9000] {
@@ -292,7 +287,6 @@ impl Run {
                 wal.truncate_below(Slot::new(*slot)).ok()?;
                 self.acknowledge();
             }
-            Op::SealLate => wal.set_late_seals(true),
             // A node counts one start each time that it opens its log.
             Op::CountStart if self.has_counted => {}
             Op::CountStart => {

@@ -17,7 +17,6 @@ enum Plan {
     Sync,
     Snapshot { back: u64 },
     CountStart,
-    Upgrade,
     Probe,
 }
 
@@ -31,7 +30,6 @@ fn plan() -> impl Strategy<Value = Plan> {
         8 => Just(Plan::Sync),
         1 => (0..6_u64).prop_map(|back| Plan::Snapshot { back }),
         1 => Just(Plan::CountStart),
-        3 => Just(Plan::Upgrade),
         2 => Just(Plan::Probe),
     ]
 }
@@ -73,7 +71,6 @@ fn ops(plans: &[Plan], slot: &mut u64, round: &mut u64, snapshot: &mut u64) -> V
                 }
             }
             Plan::CountStart => ops.push(Op::CountStart),
-            Plan::Upgrade => ops.push(Op::SealLate),
             Plan::Probe => ops.push(Op::Append(Record::Probe)),
         }
     }

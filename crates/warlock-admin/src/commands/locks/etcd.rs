@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use warlock_client::{Client, Command, Error, Value};
-use warlock_errors::{ErrorCode, Phrase};
+use warlock_errors::ErrorCode;
 
 use crate::output::failure::Failure;
 
@@ -31,11 +31,9 @@ pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock
     locks.iter().map(|it| lock(it).ok_or_else(|| Failure::unexpected("ETCD.LEASE_RO"))).collect()
 }
 
-/// There are none for a user without the right to etcd keys, or before feature version 4.
+/// There are none for a user without the right to etcd keys.
 fn means_none(reply: &str) -> bool {
-    matches!(ErrorCode::of_reply(reply), Some(ErrorCode::NoPerm | ErrorCode::FeatureNotEnabled))
-        || Phrase::SyntaxError.is_in(reply)
-        || Phrase::UnknownCommand.is_in(reply)
+    ErrorCode::of_reply(reply) == Some(ErrorCode::NoPerm)
 }
 
 fn lock(reply: &Value) -> Option<EtcdLock> {
@@ -56,11 +54,9 @@ fn contender(reply: &Value) -> Option<Contender> {
 
 #[cfg(test)]
 #[test]
-fn only_a_missing_right_or_feature_means_that_there_are_no_locks() {
-    for reply in ["NOPERM this user", "ERR syntax error", "ERR unknown command 'ETCD.LEASE_RO'"] {
-        assert!(means_none(reply), "{reply}");
-    }
-    for reply in ["ERR the pattern is too slow to match", "TRYAGAIN not complete", "OOM full"] {
+fn only_a_missing_right_means_that_there_are_no_locks() {
+    assert!(means_none("NOPERM this user"));
+    for reply in ["ERR the pattern is too slow to match", "ERR syntax error", "OOM full"] {
         assert!(!means_none(reply), "{reply}");
     }
 }

@@ -164,7 +164,7 @@ impl<'a> Change<'a> {
         self.output.remark(&format!("note: {text}"), &json!({ "note": text }));
     }
 
-    /// Whether the members hold the key of a certificate authority. An older node cannot say.
+    /// Whether the members hold the key of a certificate authority.
     async fn is_secured(&self) -> bool {
         let reply = self.operator.client().call(&warlock("SECURE").arg("STATUS")).await.ok();
         let status = reply.and_then(|reply| parse::<serde_json::Value>(&reply, "SECURE").ok());

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::JoinSet;
 use warlock_client::Client;
-use warlock_errors::Phrase;
 
 use super::names;
 use crate::cluster::query::{describe, parse, warlock};
@@ -48,14 +47,7 @@ pub(super) struct Reports {
 
 impl Report {
     pub(in crate::commands) async fn of(client: &Client) -> Result<Self, Failure> {
-        let reply = client.call(&warlock("SECURE").arg("STATUS")).await.map_err(|error| {
-            let failure = Failure::from(error);
-            match Phrase::UnknownSubcommand.is_in(&failure.message) {
-                true => failure.advise("Upgrade every node first: see `warlock-admin upgrade`."),
-                false => failure,
-            }
-        });
-        parse(&reply?, "SECURE STATUS")
+        parse(&client.call(&warlock("SECURE").arg("STATUS")).await?, "SECURE STATUS")
     }
 
     /// What `secure enforce` would break on this node.

@@ -6,14 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use warlock_node::access::opening::Until;
-use warlock_node::assembly::Embedder as _;
-use warlock_node::{Fatal, Shared, ToLeader};
-use warlock_paxos::Slot;
+use warlock_node::{Fatal, Shared};
 use warlock_runtime::keyring::Keyring;
 use warlock_runtime::process::clock;
 use warlock_runtime::runtime::router::Router;
 use warlock_runtime::tls::authority;
-use warlock_store::Feature;
 use warlock_store::access::{
     Act, Authority, Change, Fingerprint, PendingKeys, TokenChange, Trust, TrustChange,
 };
@@ -34,18 +31,12 @@ pub(super) async fn run(policy: BootstrapPolicy, shared: Arc<Shared>, router: Rc
     while is_due() {
         // Only the master knows that its state lacks the bootstrap policy because the log does.
         if shared.lease.held(clock::now).is_some() && is_due() {
-            let store = &shared.store;
-            if store.has(Feature::Users) {
-                match drafter.next_act(&store.access().trust, store.has(Feature::Etcd)) {
-                    Ok(act) => act.into_iter().for_each(|act| shared.propose(act)),
-                    Err(error) => {
-                        let why = format!("cannot make the keys of the new cluster: {error}");
-                        return router.fail(Fatal::NotAdmitted(why));
-                    }
+            match drafter.next_act(&shared.store.access().trust) {
+                Ok(act) => act.into_iter().for_each(|act| shared.propose(act)),
+                Err(error) => {
+                    let why = format!("cannot make the keys of the new cluster: {error}");
+                    return router.fail(Fatal::NotAdmitted(why));
                 }
-            } else if store.next_slot() > Slot::FIRST.position() {
-                // A founder was silent at the first batch. All have stated terms, so none is older.
-                (&*router).tell_leader(ToLeader::FinishUpgrade);
             }
         }
         tokio::time::sleep(PAUSE).await;
@@ -60,7 +51,7 @@ pub(super) struct Drafter {
 
 impl Drafter {
     /// The act that is due in a state with this `trust`, if any.
-    pub(super) fn next_act(&mut self, trust: &Trust, has_etcd: bool) -> Made<Option<Act>> {
+    pub(super) fn next_act(&mut self, trust: &Trust) -> Made<Option<Act>> {
         let (text, changes) = match &self.policy {
             // The members fetch the keys and put them into force, as after `secure init`.
             BootstrapPolicy::Found(_, founding)
@@ -80,7 +71,7 @@ impl Drafter {
             BootstrapPolicy::Inherit(id) => {
                 let mut changes = vec![Change::Found(*id), Change::Tokens(TokenChange::Clear)];
                 changes.extend(self.generator.replace_keys(trust)?.into_iter().map(Change::Trust));
-                changes.extend(has_etcd.then_some(Change::Restored));
+                changes.push(Change::Restored);
                 ("the cluster is restored or recovered", changes)
             }
         };

@@ -177,7 +177,7 @@ fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
         ];
         let mut drafter =
             Drafter { policy: BootstrapPolicy::Inherit(9), generator: KeyGenerator::new(keyring) };
-        let act = drafter.next_act(&Trust { authority, secret, ..Trust::default() }, true);
+        let act = drafter.next_act(&Trust { authority, secret, ..Trust::default() });
         let changes = [past.map(Change::Trust).to_vec(), act.unwrap().unwrap().changes].concat();
         let access = try_out(&changes).unwrap();
         let Trust { authority, next_authority: None, secret, pending: None } = &access.trust else {

@@ -23,8 +23,7 @@ const REPLIES_BYTES: usize = 4 * 1024 * 1024;
 /// How much memory a node spends on replies from the log.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyLimits {
-    /// Bytes of one reply, and of the events that are on their way to clients. Before feature
-    /// version 4 no budget bounds a batch, so it is also the limit of all such replies together.
+    /// Bytes of one reply, and of the events that are on their way to clients.
     pub undelivered_bytes: usize,
     /// A reply of so many bytes is sent even if there is no room.
     pub always_bytes: usize,
@@ -51,22 +50,15 @@ pub(super) struct Outboxes {
     workers: Vec<Outbox>,
     /// Takes the replies that no client of this node gets.
     discarded: Vec<u8>,
-    /// Bytes that the further replies of this batch may have together.
-    room: usize,
-    undelivered: Undelivered,
     undelivered_events: Undelivered,
 }
 
 impl Outboxes {
     pub(super) fn new(workers: usize) -> Self {
-        let undelivered = Undelivered::default();
-        let outbox = |_| Outbox { undelivered: undelivered.clone(), ..Outbox::default() };
         Self {
             limits: ReplyLimits::DEFAULT,
-            workers: (0..workers).map(outbox).collect(),
+            workers: (0..workers).map(|_| Outbox::default()).collect(),
             discarded: Vec::new(),
-            room: usize::MAX,
-            undelivered,
             undelivered_events: Undelivered::default(),
         }
     }
@@ -75,12 +67,10 @@ impl Outboxes {
         self.workers.len()
     }
 
-    /// Starts a batch, whose replies may have a budget. Returns the bytes that its events may take.
-    pub(super) fn begin_batch(&mut self, has_budget: bool) -> usize {
+    /// The bytes that the events of the next batch may take.
+    pub(super) fn event_room(&self) -> usize {
         let room = self.limits.undelivered_bytes.saturating_sub(self.undelivered_events.bytes());
-        self.room =
-            if has_budget { usize::MAX } else { room.saturating_sub(self.undelivered.bytes()) };
-        room.min(self.room).max(self.limits.always_bytes)
+        room.max(self.limits.always_bytes)
     }
 
     /// Makes room for the replies to a chunk at once, instead of growing ten times.
@@ -103,7 +93,7 @@ impl Outboxes {
         let outbox = &mut self.workers[recipient.worker];
         let before = outbox.bytes.len();
         let mut reply = ReplyWriter::new(&mut outbox.bytes, recipient.caller.protocol);
-        reply.bound(self.room.min(self.limits.undelivered_bytes).max(self.limits.always_bytes));
+        reply.bound(self.limits.undelivered_bytes.max(self.limits.always_bytes));
         let applied = run(&mut reply);
         let postponement = match (applied, recipient.postponed_as) {
             (Applied::Done, id) => id.map(Postponement::Ends),
@@ -114,7 +104,6 @@ impl Outboxes {
             reply.take_back_to(before);
             reply.error(LOST_REPLY);
         }
-        self.room = self.room.saturating_sub(outbox.bytes.len() - before);
         if let Some(postponement) = postponement {
             outbox.postponements.push((outbox.ends.len(), postponement));
         }
@@ -167,7 +156,6 @@ struct Outbox {
     marks: Vec<(usize, usize)>,
     postponements: Vec<(usize, Postponement)>,
     reports: Vec<CommandReport>,
-    undelivered: Undelivered,
 }
 
 impl Outbox {
@@ -184,7 +172,7 @@ impl Outbox {
     fn take(&mut self, events: Option<Arc<Events>>) -> Option<Answer> {
         (!self.ends.is_empty() || !self.reports.is_empty() || events.is_some()).then(|| {
             let (bytes, ends) = (mem::take(&mut self.bytes), mem::take(&mut self.ends));
-            let replies = Replies::new(bytes, ends, &self.undelivered);
+            let replies = Replies::new(bytes, ends);
             let replies = replies.with_reports(mem::take(&mut self.reports));
             let replies = replies.with_postponements(mem::take(&mut self.postponements));
             Answer::Replies(replies.among(events, mem::take(&mut self.marks)))

@@ -9,9 +9,7 @@ use warlock_store::access::{
     Access, Account, CATEGORIES, Change, Selector, UsersChange, without_secrets,
 };
 use warlock_store::limits::{USERS_LENGTH, USERS_MAX};
-use warlock_store::{
-    CommandError, CommandSpec, Feature, Reader, acl_categories, authorize, authorize_etcd,
-};
+use warlock_store::{CommandError, CommandSpec, Reader, acl_categories, authorize, authorize_etcd};
 
 use super::call::{Call, DONE, Outcome, shown};
 use super::row::{Needs, Row, family, help, subcommand};
@@ -66,7 +64,6 @@ pub fn parse_users_file(bytes: &[u8], store: Option<&Reader>) -> Result<Change, 
 }
 
 fn set_user(call: &mut Call<'_>) -> Outcome {
-    call.node.require_users()?;
     let (name, store) = (call.args.next()?, &call.node.shared.store);
     let words: Vec<&[u8]> = call.args.rest().collect();
     let change = UsersChange::set(name, &words, &|name| names::kind(name, Some(store)))?;
@@ -79,9 +76,6 @@ fn set_user(call: &mut Call<'_>) -> Outcome {
 fn delete_users(call: &mut Call<'_>) -> Outcome {
     if call.args.rest().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
-    }
-    if !call.node.has_users() {
-        return call.integer(0);
     }
     let length: usize = call.args.rest().map(<[u8]>::len).sum();
     if call.args.len() > USERS_MAX || length > USERS_LENGTH {
@@ -98,7 +92,6 @@ fn load(call: &mut Call<'_>) -> Outcome {
     let secrets = call.node.shared.secrets().map_err(|_| NO_FILE)?;
     let bytes = secrets.users_file().map_err(refused)?.ok_or(NO_FILE)?;
     let change = parse_users_file(&bytes, Some(&call.node.shared.store)).map_err(refused)?;
-    call.node.require_users()?;
     call.act("ACL LOAD".to_owned(), vec![change])
 }
 
@@ -107,26 +100,22 @@ fn save(call: &mut Call<'_>) -> Outcome {
     if secrets.users_file() == Ok(None) {
         return Err(NO_FILE.into());
     }
-    // During an upgrade, the file must survive until it can be loaded.
-    call.node.require_users()?;
+    // A node without data does not know the users of its cluster, and must not empty the file.
+    if call.node.applied() == 0 {
+        return Err(LOADING.into());
+    }
     let saved = secrets.save_users_file(&access(call)?.users.to_file());
     saved.map_err(|why| format!("ERR security.users_file: {why}"))?;
     call.ok()
 }
 
 fn categories(call: &mut Call<'_>) -> Outcome {
-    let has_users = call.node.has_users();
     let mut names: Vec<&str> = CATEGORIES.into();
-    names.retain(|name| has_users || *name != "lock");
-    names.retain(|name| call.node.shared.store.has(Feature::Etcd) || *name != "etcd");
     if let Ok(word) = call.args.next() {
         let wanted = names.iter().find(|name| word.eq_ignore_ascii_case(name.as_bytes()));
         let wanted = *wanted.ok_or_else(|| format!("ERR Unknown category '{}'", shown(word)))?;
         let specs = command_table().iter().flat_map(|it| [it].into_iter().chain(it.subcommands));
-        let is_in = |spec: &&CommandSpec| match has_users {
-            true => acl_categories(spec).any(|it| it == wanted),
-            false => spec.all_categories().any(|it| it == wanted),
-        };
+        let is_in = |spec: &&CommandSpec| acl_categories(spec).any(|it| it == wanted);
         names = specs.filter(is_in).map(|spec| spec.name).collect();
     }
     call.reply.array(names.len());
@@ -148,11 +137,8 @@ fn dry_run(call: &mut Call<'_>) -> Outcome {
     if !specific.accepts_length(request.len()) {
         return Err(CommandError::Arity.text(specific.name).into());
     }
-    let mut verdict = authorize(account, spec, &request, call.connection.database);
-    if call.node.shared.store.has(Feature::EtcdCategories) {
-        verdict = verdict.and_then(|()| authorize_etcd(account, spec, request));
-    }
-    match verdict {
+    let verdict = authorize(account, spec, &request, call.connection.database);
+    match verdict.and_then(|()| authorize_etcd(account, spec, request)) {
         Ok(()) => call.ok(),
         Err(denial) => call.bulk(denial.explanation(account.name())),
     }

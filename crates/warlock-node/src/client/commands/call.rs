@@ -6,7 +6,7 @@ use warlock_paxos::{Instant, Span};
 use warlock_resp::{ReplyWriter, Request, decimal};
 use warlock_store::access::{Access, Account, Act, Change};
 use warlock_store::{
-    Args, CommandError, CommandSpec, ExportOptions, Feature, Glimpse, Settings, Transaction,
+    Args, CommandError, CommandSpec, ExportOptions, Glimpse, Settings, Transaction,
 };
 
 use super::migrate::Migrate;
@@ -152,8 +152,6 @@ pub(crate) enum Next {
     Track(Box<Tracking>),
     /// Ends the blocked command of another connection. The log gives the reply.
     Unblock { connection: ConnectionId, is_error: bool },
-    /// Changes these encoded cluster settings. The log gives the reply.
-    Configure(Vec<u8>),
     /// Carries out an administrative act. The log gives the reply.
     Act(Box<Act>),
     /// Sends an entry to the audit trail. The reply is written.
@@ -229,39 +227,6 @@ impl<'a> NodeView<'a> {
     /// Bytes that the data may take: the limit of the cluster, or else that of this node.
     pub(super) fn memory_max(self) -> u64 {
         self.settings().memory_max().unwrap_or(self.front.limits.data)
-    }
-
-    /// Whether the feature version in force has users.
-    pub(super) fn has_users(self) -> bool {
-        self.shared.store.has(Feature::Users)
-    }
-
-    /// Fails, with the nodes that are too old, unless the cluster can have users.
-    pub(super) fn require_users(self) -> Result<(), String> {
-        self.require_acts("users and TLS need")
-    }
-
-    /// The same for any administrative act. `subject` begins the error, and ends with its verb.
-    pub(super) fn require_acts(self, subject: &str) -> Result<(), String> {
-        self.require(Feature::Users, subject)
-    }
-
-    /// The same for any feature.
-    pub(super) fn require(self, feature: Feature, subject: &str) -> Result<(), String> {
-        let needed = feature.since().number();
-        if self.shared.store.has(feature) {
-            return Ok(());
-        }
-        let status = self.status();
-        let old = status.nodes.iter().filter(|it| it.supports(feature) != Some(true));
-        let old: Vec<String> = old.map(|it| format!("n{}", it.id)).collect();
-        let lacking = match old.is_empty() {
-            true => "which is not in force yet".to_owned(),
-            false => format!("which {} must support first", old.join(", ")),
-        };
-        Err(format!(
-            "ERR {subject} feature version {needed}, {lacking}: see `warlock-admin upgrade status`"
-        ))
     }
 
     /// Whether clients are told that this node is the master.

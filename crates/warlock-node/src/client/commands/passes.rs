@@ -14,7 +14,7 @@
 
 use warlock_paxos::LogTime;
 use warlock_store::access::{Act, Basis, Bearer, Change, PassChange, PassKey, Term};
-use warlock_store::{CommandError, Feature, Lessee, Reader};
+use warlock_store::{CommandError, Lessee, Reader};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::login::{UNLEARNED, lags};
@@ -48,13 +48,11 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
     } else if option == b"CHECK" {
         return check(call);
     }
-    let can_extend = call.node.shared.store.has(Feature::EtcdTokens);
     let key: PassKey = call.args.next()?.try_into().map_err(|_| SYNTAX)?;
     let change = match option {
         b"FIND" => return find(&key, call),
         b"END" => PassChange::End(key),
-        b"EXTEND" if can_extend => PassChange::Extend { key, ttl_ms: milliseconds(call)? },
-        b"EXTEND" => return Err("ERR the feature version in force extends no tokens".into()),
+        b"EXTEND" => PassChange::Extend { key, ttl_ms: milliseconds(call)? },
         _ => {
             let login = &call.connection.login;
             let mut bearer = login.bearer().filter(|_| login.bar().is_none()).ok_or(ENDED)?;
@@ -62,15 +60,13 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
             if kind != b"TICKET" {
                 bearer.token = Some(key);
             }
-            match kind == b"EXTENSIBLE" && can_extend {
+            match kind == b"EXTENSIBLE" {
                 true => PassChange::IssueExtensible { key, bearer, ttl_ms },
                 false => PassChange::Issue { key, bearer, ttl_ms },
             }
         }
     };
-    if !call.node.shared.store.has(Feature::Passes) {
-        return Err("ERR the feature version in force has no passes".into());
-    } else if call.node.status().master.is_none() {
+    if call.node.status().master.is_none() || call.node.shared.is_below_floor() {
         return Err(NO_MASTER.into());
     }
     Ok(Next::Act(Box::new(Act::of_node("", vec![Change::Pass(change)]))))

@@ -65,8 +65,6 @@ pub(crate) enum Needs {
     FreshState,
     /// The same, but it does not wait on a node that is not ready: an operator must not be held up.
     FreshStateIfReady,
-    /// The same as `FreshState`, unless the log [registers](super::Next::Watch) watched keys.
-    FreshStateOrLog,
     /// Proof that linearizable reads work. Without it the command fails with `-CLUSTERDOWN`.
     Quorum,
     /// The host: the function returns [`Next::Operate`](super::Next::Operate).
@@ -82,10 +80,7 @@ pub(crate) enum Needs {
 impl Needs {
     /// Whether `CLIENT LIST` shows such a command as the last one of its connection.
     pub(crate) const fn is_listed(self) -> bool {
-        matches!(
-            self,
-            Self::Nothing | Self::FreshState | Self::FreshStateIfReady | Self::FreshStateOrLog
-        )
+        matches!(self, Self::Nothing | Self::FreshState | Self::FreshStateIfReady)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Feature, Property, Wrapper, parse_serial};
+use warlock_store::{CommandSpec, Property, Wrapper, parse_serial};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::row::{Kind, Needs, Row, command};
@@ -21,8 +21,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .kind(Kind::Preparatory).never_queued()
         .docs("2.0.0", "O(N) for N commands", "Give a transaction up"),
     command("watch", -2, watch, TRANSACTION, "transactions")
-        .kind(Kind::OnData).needs(Needs::FreshStateOrLog)
-        .never_queued().keys("RO")
+        .kind(Kind::OnData).never_queued().keys("RO")
         .docs("2.2.0", "O(N) for N keys", "Have a transaction fail if others touch these keys")
         .usage("key [key ...]"),
     command("unwatch", 1, unwatch, TRANSACTION, "transactions").kind(Kind::Preparatory)
@@ -81,22 +80,15 @@ fn discard(call: &mut Call<'_>) -> Outcome {
     unwatch(call)
 }
 
-/// Registers the keys in the log. At feature version 1, it watches from a state that includes
-/// all acknowledged writes. If no master confirms one, it takes an older one: a conflict is never
-/// missed.
+/// Registers the keys in the log.
 fn watch(call: &mut Call<'_>) -> Outcome {
     if call.connection.transaction.is_open() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
     // A later read sees everything below this slot too.
     let (slot, database) = (call.node.shared.store.next_slot(), call.connection.database);
-    if call.node.shared.store.has(Feature::Watches) {
-        let (id, transaction) =
-            (call.connection.client.connection(), &mut call.connection.transaction);
-        return Ok(Next::Watch(transaction.register(id, database, call.args.rest(), slot)));
-    }
-    call.args.rest().for_each(|key| call.connection.transaction.watch(database, key, slot));
-    call.ok()
+    let (id, transaction) = (call.connection.client.connection(), &mut call.connection.transaction);
+    Ok(Next::Watch(transaction.register(id, database, call.args.rest(), slot)))
 }
 
 fn unwatch(call: &mut Call<'_>) -> Outcome {

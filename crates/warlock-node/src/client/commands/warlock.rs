@@ -120,7 +120,6 @@ fn audit(call: &mut Call<'_>) -> Outcome {
     let most = match call.args.rest().collect::<Vec<_>>()[..] {
         [] => usize::MAX,
         [verb, text] if verb.eq_ignore_ascii_case(b"NOTE") => {
-            call.node.require_users()?;
             return call.act(format!("WARLOCK AUDIT NOTE {}", shown(text)), Vec::new());
         }
         [count] => decimal::parse(count)

@@ -5,9 +5,7 @@
 //! may do what therefore belongs here.
 
 use warlock_resp::Request;
-use warlock_store::{
-    Class, CommandSpec, Feature, Flag, Group, Property, Wrapper, authorize_etcd, key_slot,
-};
+use warlock_store::{Class, CommandSpec, Flag, Group, Property, Wrapper, authorize_etcd, key_slot};
 
 use crate::access::opening::{Closure, Until};
 use crate::client::commands::{Command, Kind, NodeView, is_connection_command, master};
@@ -57,7 +55,6 @@ pub(super) fn admit(
     state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
     if spec.group == Group::Etcd
         && let Some(account) = state.login.account()
-        && turn.shared.store.has(Feature::EtcdCategories)
     {
         authorize_etcd(account, spec, request).map_err(Refusal::Denied)?;
     }
@@ -68,7 +65,7 @@ pub(super) fn admit(
             spec.specific(&request).unwrap_or(spec).name
         )));
     }
-    if turn.conditions.is_loading() && !command.runs_while_loading() {
+    if turn.conditions.is_loading() && !runs_while_loading(command, turn) {
         return Err(LOADING.to_owned().into());
     }
     if turn.front.identity.pose == Pose::Cluster
@@ -91,6 +88,13 @@ pub(super) fn admit(
     turn.conditions.check_version(spec, &request, &turn.shared)?;
     turn.conditions.check_room(spec, &request, &turn.shared)?;
     Ok(Admitted::assertion(command))
+}
+
+/// Redis runs some commands while it loads that reach the log here. The log must not execute them
+/// under a feature version below the floor.
+fn runs_while_loading(command: Command, turn: &Turn) -> bool {
+    let reaches_log = command.acts() || command.is(Kind::OnData);
+    command.runs_while_loading() && !(reaches_log && turn.shared.is_below_floor())
 }
 
 /// Whether the client is let in only because the node has not replayed its log far enough.

@@ -50,8 +50,8 @@ pub(super) fn proof_needed(
     let required = Some(Proof::Required(ReadLevel::Linearizable));
     let is_empty = || turn.shared.store.next_slot() <= 1;
     match if is_queued { Sensitivity::Data } else { command.sensitivity(request) } {
-        // Before its first batch a node does not know whether an entry may carry its arrival, which
-        // is what tells a late duplicate from a new lock request.
+        // Before its first batch a node has no log time for the arrival of a command, which is what
+        // tells a late duplicate from a new lock request.
         Sensitivity::Data if !is_read && command.spec.concerns_locks() && is_empty() => required,
         // A node that is still fetching its first data may hold some from before the users.
         Sensitivity::Data if !is_known && (is_read || is_compound()) => {

@@ -2,7 +2,7 @@
 
 use warlock_resp::{Protocol, Request};
 use warlock_store::access::{Account, Act};
-use warlock_store::{Class, CommandSpec, ConnectionCommand, Feature, Group, Stop, Wrapper};
+use warlock_store::{Class, CommandSpec, ConnectionCommand, Group, Stop, Wrapper};
 
 use crate::client::commands::{Command, Kind, Next};
 use crate::client::state::ConnectionState;
@@ -10,9 +10,6 @@ use crate::client::state::agenda::Share;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 use crate::scheduler::Demand;
-
-const NOT_UPGRADED: &str = "ERR Command not allowed inside a transaction: that needs a newer \
-                            feature version. See `warlock-admin upgrade status`";
 
 /// Whether queueing a command looks at neither the data nor the node.
 pub(super) fn is_immediate(command: Command, request: Request<'_>) -> bool {
@@ -45,9 +42,6 @@ fn queue_for_log(
     turn: &mut Turn,
 ) -> Result<(), &'static str> {
     let store = &turn.shared.store;
-    if spec.is_subscription() && !store.has(Feature::Stops) {
-        return Err(NOT_UPGRADED);
-    }
     if spec.group == Group::Etcd {
         return Err("ERR Command not allowed inside a transaction");
     }
@@ -55,7 +49,7 @@ fn queue_for_log(
         return Err(CommandSpec::ONCE_QUEUED);
     }
     let transaction = &mut state.transaction;
-    transaction.note_demand(Demand::of(spec, request, store));
+    transaction.note_demand(Demand::of(spec, request));
     transaction.note_suitability(|| turn.compounds.admits(spec, request));
     if spec.class == Class::Read || spec.group == Group::Scripting {
         transaction
@@ -71,11 +65,10 @@ fn queue_here(
     turn: &mut Turn,
 ) -> Result<(), &'static str> {
     command.refusal_in_transaction().map_or(Ok(()), Err)?;
-    let has_stops = turn.shared.store.has(Feature::Stops);
     if command.is(Kind::EndingWaits) {
         state.transaction.admit_end_of_waits()?;
     }
-    let is_for_log = has_stops && !state.transaction.is_sealed();
+    let is_for_log = !state.transaction.is_sealed();
     let act = (is_for_log && command.acts()).then(|| act_of(state, command, request, turn));
     let login = &state.login;
     let act = act.flatten().map(|act| {
@@ -83,7 +76,6 @@ fn queue_here(
     });
     let is_on = request.arg(2).is_some_and(|word| word.eq_ignore_ascii_case(b"ON"));
     let (share, stop) = match (&act, protocol_of(command, request)) {
-        _ if !has_stops => (Share::None, Stop::Look),
         (&Some((ends_anonymity, ref act)), _) => (Share::Act { ends_anonymity }, Stop::Act(act)),
         _ if command.is(Kind::Tracking) && is_for_log && is_on => (Share::Tracking, Stop::Track),
         _ if command.is(Kind::Counting) => (Share::Glimpse, Stop::Count),

@@ -6,7 +6,7 @@ use std::mem;
 
 use warlock_paxos::{Slot, mutant};
 use warlock_resp::{ReplyWriter, Request, glance};
-use warlock_store::{Class, CommandSpec, Feature, Lookups, ReadOutcome};
+use warlock_store::{Class, CommandSpec, Lookups, ReadOutcome};
 
 use super::ongoing::Ongoing;
 use super::ongoing::listing::{Slice, SlicedListing};
@@ -177,7 +177,6 @@ impl LocalReader<'_> {
         match needs {
             Needs::FreshState => awaits_answer(),
             Needs::FreshStateIfReady => awaits_answer() && !is_unready(),
-            Needs::FreshStateOrLog => !turn.shared.store.has(Feature::Watches) && awaits_answer(),
             Needs::Quorum => !turn.conditions.is_loading() && lacks(ReadLevel::Linearizable),
             Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Target | Needs::Transaction => {
                 false

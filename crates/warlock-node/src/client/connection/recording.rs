@@ -6,7 +6,7 @@ use std::mem;
 use warlock_paxos::{Span, mutant};
 use warlock_resp::Request;
 use warlock_store::access::{Act, Denial};
-use warlock_store::{Class, CommandSpec, Context, Directive, Feature, Flag, Group, Property};
+use warlock_store::{Class, CommandSpec, Context, Directive, Flag, Group, Property};
 
 use crate::access::logins::DenialKind;
 use crate::api::worker::{Bulletin, Chunk, WorkerRequest};
@@ -88,7 +88,7 @@ pub(super) fn track_reads(
 /// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.
 pub(super) fn record(act: &Act, turn: &mut Turn) {
     tracing::info!(user = ?act.user, address = act.address, act = ?act.text, "administrative act");
-    if turn.shared.store.has(Feature::Users) {
+    if !turn.shared.is_below_floor() {
         turn.batcher.ask(|_| WorkerRequest::Write(Chunk::of(Directive::Admin(&act.encode()))));
     }
 }

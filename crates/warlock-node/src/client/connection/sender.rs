@@ -3,7 +3,7 @@
 use warlock_resp::Request;
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, Head, Kind};
-use warlock_store::{Bond, CommandSpec, Directive, Feature, Property, Transaction};
+use warlock_store::{Bond, CommandSpec, Directive, Property, Transaction};
 
 use super::arrivals::Arrivals;
 use super::queues::in_flight::{Entry, InFlight};
@@ -44,16 +44,15 @@ impl Sender<'_> {
             self.state.note_named(named);
             turn.stats.submitted(named);
         }
-        let mut head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
+        let mut head = self.head(Kind::Command(self.state.database));
         if spec.concerns_locks() || spec.is_flush() || turn.batcher.opens_chunk_behind_backlog() {
-            head.arrival = self.arrival(turn);
+            head.arrival = Some(self.arrival(turn));
         }
         match bond {
             Some(Bond::Waits) => self.bind(Pending::Block, turn),
             Some(Bond::Listens) => self.bind(Pending::Subscription, turn),
             None => {}
         }
-        // Both an arrival and the directive need feature version 2.
         let is_audited = || spec.innermost(&request).map_or(spec, |it| it.0).has(Property::Audited);
         if head.arrival.is_some() && !entry.has_parts && is_audited() {
             let address = self.state.client.peer().to_string();
@@ -69,11 +68,10 @@ impl Sender<'_> {
         spec: &'static CommandSpec,
         transaction: &Transaction,
         demand: Demand,
-        has_agenda: bool,
         turn: &mut Turn,
     ) {
-        let head = self.head(Kind::Transaction, has_agenda, turn);
-        let head = Head { arrival: self.arrival(turn), ..head };
+        let head = self.head(Kind::Transaction);
+        let head = Head { arrival: Some(self.arrival(turn)), ..head };
         self.note_peer(turn);
         self.submit(spec, head, transaction.words(), &self.in_flight.entry(demand, turn), turn);
         turn.stats.submitted(spec);
@@ -86,7 +84,7 @@ impl Sender<'_> {
         directive: Directive<'_>,
         turn: &mut Turn,
     ) {
-        let head = self.head(Kind::Directive, true, turn);
+        let head = self.head(Kind::Directive);
         let words = directive.words();
         let entry = self.in_flight.entry(Demand::of_length(words[1].len(), false), turn);
         self.submit(spec, head, words.into_iter(), &entry, turn);
@@ -101,7 +99,7 @@ impl Sender<'_> {
         words: &[&[u8]],
         turn: &mut Turn,
     ) {
-        let head = self.head(kind, kind == Kind::Directive, turn);
+        let head = self.head(kind);
         let length = words.iter().map(|word| word.len()).sum();
         let entry = self.in_flight.entry(Demand::of_length(length, true), turn);
         self.note_peer(turn);
@@ -187,25 +185,19 @@ impl Sender<'_> {
         }
     }
 
-    /// The head of a log entry. It names the caller only if the state machine needs that.
-    fn head(&self, kind: Kind, needs_caller: bool, turn: &Turn) -> Head {
-        // It keeps the order of a connection's entries when it postpones one. It tells a tracking
-        // client of its own changes, and of the keys that its scripts read. Every backing Redis
-        // must answer in the client's protocol.
-        let is_named = turn.shared.store.has(Feature::Postponement)
-            || needs_caller
-            || self.state.tracking.as_ref().is_some_and(|it| it.skips_own || it.tracks_next())
-            || turn.shared.store.backend().is_remote();
+    /// The head of a log entry. The state machine needs the caller to keep the order of a
+    /// connection's entries when it postpones one.
+    fn head(&self, kind: Kind) -> Head {
         Head {
             kind,
             user: self.state.login.user(),
-            caller: is_named.then(|| self.state.caller()),
+            caller: Some(self.state.caller()),
             arrival: None,
         }
     }
 
     /// How the request that is being submitted has reached the node.
-    fn arrival(&self, turn: &Turn) -> Option<Arrival> {
+    fn arrival(&self, turn: &Turn) -> Arrival {
         let since = self.arrivals.earliest([turn.stall, turn.shared.stalls.pause(turn.now)]);
         turn.shared.arrival(turn.now, since, self.state.id)
     }

@@ -45,8 +45,6 @@ pub(crate) struct Queued {
 /// What the log does for a connection command in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Share {
-    /// Nothing, at feature version 1.
-    None,
     /// It tells what the state was at the place of the command.
     Glimpse,
     /// It also applies the act of the command, and gives the reply.
@@ -107,8 +105,8 @@ impl Agenda {
     /// One for each stop of the transaction.
     pub(crate) fn shares(&self) -> impl Iterator<Item = Share> {
         self.items.iter().filter_map(|item| match &item.task {
-            Task::Run(queued) if queued.share != Share::None => Some(queued.share),
-            Task::Run(_) | Task::Confirm | Task::Track(_) => None,
+            Task::Run(queued) => Some(queued.share),
+            Task::Confirm | Task::Track(_) => None,
         })
     }
 }

@@ -100,11 +100,6 @@ impl TransactionState {
         self.open = Some(Open { database, ..Open::default() });
     }
 
-    /// Watches a key for changes from `slot` on.
-    pub(crate) fn watch(&mut self, database: u8, key: &[u8], slot: u64) {
-        self.next.watch(database, key, slot);
-    }
-
     /// Watches keys through the log. Returns the content of the directive.
     pub(crate) fn register<'k>(
         &mut self,
@@ -171,9 +166,7 @@ impl TransactionState {
         if let Stop::Speak(protocol) = stop {
             open.protocol = Some(protocol);
         }
-        if share != Share::None {
-            self.next.push_stop(stop);
-        }
+        self.next.push_stop(stop);
         let (place, queued) = (open.replies, Queued::new(request, open.database, share));
         // An act may be much longer than its request, so the stop counts too.
         self.check_length(request, length_max)?;

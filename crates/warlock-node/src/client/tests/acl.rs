@@ -6,10 +6,8 @@ use parking_lot::Mutex;
 use warlock_store::access::{Authority, Fingerprint};
 use warlock_store::acl_categories;
 
-use super::cluster::node_status;
 use super::*;
 use crate::access::secrets::Secrets;
-use crate::status::NodeStatus;
 
 /// Secrets that have a users file and nothing else.
 #[derive(Clone, Debug, Default)]
@@ -163,23 +161,6 @@ fn a_password_is_drawn_with_as_many_bits_as_are_asked_for() {
             acl(&mut desk, &format!("GENPASS {bits}")).starts_with("-ERR ACL GENPASS argument")
         );
     }
-}
-
-#[test]
-fn during_an_upgrade_a_change_is_refused_with_the_names_of_the_old_nodes() {
-    let mut desk = Desk::at_version(Limits::DEFAULT, 1);
-    desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX / 2)));
-    let node = |(id, feature_version_max)| NodeStatus { feature_version_max, ..node_status(id) };
-    let nodes = [(1, Some(2)), (2, Some(1)), (3, None)].map(node).into();
-    *desk.turn.shared.status.lock() = Arc::new(Status { nodes, ..status() });
-    give_file(&desk, "user a");
-    for arguments in ["SETUSER a on", "LOAD", "SAVE"] {
-        let reply = acl(&mut desk, arguments);
-        assert!(reply.starts_with("-ERR") && reply.contains("which n2, n3 must"), "{reply}");
-    }
-    assert_eq!(acl(&mut desk, "DELUSER a"), ":0");
-    assert_eq!(acl(&mut desk, "LIST"), "*1 user default on nopass ~* &* +@all");
-    assert!(acl(&mut desk, "CAT").starts_with("*21 keyspace"));
 }
 
 /// The state machine has its own list of the categories of connection commands.

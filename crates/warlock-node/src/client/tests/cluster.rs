@@ -25,7 +25,8 @@ struct Member {
 impl Member {
     fn new(index: usize) -> Self {
         let local = node(index).number();
-        let desk = Desk::of_node(local, Pose::Master, Limits::DEFAULT, 2);
+        let desk =
+            Desk::of_node(local, Pose::Master, Limits::DEFAULT, warlock_store::FEATURE_FLOOR);
         desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
         let nodes = (1..=3).map(node_status).collect();
         *desk.turn.shared.status.lock() = Arc::new(Status { local, nodes, ..status() });
@@ -197,7 +198,7 @@ pub(super) fn node_status(id: u16) -> NodeStatus {
         snapshot: None,
         disk_full: false,
         memory_full: false,
-        feature_version_max: Some(2),
+        feature_version_max: Some(warlock_store::FEATURE_FLOOR),
         upgrade_manual: false,
         placement: NodePlacement::default(),
         lacks_certificate: false,
@@ -345,18 +346,6 @@ fn a_member_that_returns_follows_no_pause_that_is_over() {
     assert_eq!(cluster.pauses(), [None, None, Some(61_100)]);
     cluster.heal();
     cluster.pass(TICK);
-    assert_eq!(cluster.pauses(), [None; 3]);
-}
-
-#[test]
-fn with_a_member_of_the_old_release_the_default_is_the_node() {
-    let mut cluster = Cluster::new();
-    let mut nodes: Vec<_> = (1..=3).map(node_status).collect();
-    nodes[2].feature_version_max = Some(1);
-    *cluster.members[0].desk.turn.shared.status.lock() = Arc::new(Status { nodes, ..status() });
-    assert_eq!(ids(&cluster.ask(0, "CLIENT LIST")), [1_000_000_001]);
-    let reply = cluster.ask(0, "CLIENT PAUSE 1000 SCOPE CLUSTER");
-    assert!(reply.starts_with("-ERR") && reply.ends_with("upgrade n3\r\n"), "{reply}");
     assert_eq!(cluster.pauses(), [None; 3]);
 }
 

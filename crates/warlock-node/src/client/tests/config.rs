@@ -19,8 +19,8 @@ impl Desk {
         self.ask(&format!("CONFIG GET {name}")).lines().nth(4).unwrap().to_owned()
     }
 
-    fn with_settings_file(version: u32) -> Self {
-        let mut desk = Self::at_version(Limits::DEFAULT, version);
+    fn with_settings_file() -> Self {
+        let mut desk = Self::with_limits(Limits::DEFAULT);
         desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
         let front = Arc::get_mut(&mut desk.turn.front).unwrap();
         front.identity.settings_file = Some(PathBuf::from("warlock.toml"));
@@ -67,19 +67,15 @@ fn config_get_shows_what_was_set_as_redis_would() {
 }
 
 #[test]
-fn knobs_are_state_of_the_cluster_from_version_2() {
-    for (version, remembered) in [(1, None), (2, Some("100"))] {
-        let mut desk = Desk::with_settings_file(version);
-        assert_eq!(desk.configure("lua-time-limit 100 activedefrag yes"), OK);
-        assert_eq!(desk.configure("hz 20"), OK);
-        assert_eq!(desk.parameter("lua-time-limit"), "100");
-        assert_eq!(desk.parameter("activedefrag"), "yes");
-        assert_eq!(
-            desk.turn.shared.store.setting(|it| it.remembered("lua-time-limit")).as_deref(),
-            remembered
-        );
-        assert_eq!(desk.ask("CONFIG REWRITE") == OK, remembered.is_some());
-    }
+fn knobs_are_state_of_the_cluster() {
+    let mut desk = Desk::with_settings_file();
+    assert_eq!(desk.configure("lua-time-limit 100 activedefrag yes"), OK);
+    assert_eq!(desk.configure("hz 20"), OK);
+    assert_eq!(desk.parameter("lua-time-limit"), "100");
+    assert_eq!(desk.parameter("activedefrag"), "yes");
+    let remembered = desk.turn.shared.store.setting(|it| it.remembered("lua-time-limit"));
+    assert_eq!(remembered.as_deref(), Some("100"));
+    assert_eq!(desk.ask("CONFIG REWRITE"), OK);
 }
 
 #[test]
@@ -119,7 +115,7 @@ fn config_set_says_why_it_refuses_and_changes_nothing() {
 fn config_rewrite_succeeds_while_the_file_tells_the_truth() {
     let no_file = "-ERR The server is running without a config file\r\n";
     assert_eq!(Desk::new().ask("CONFIG REWRITE"), no_file);
-    let mut desk = Desk::with_settings_file(warlock_store::FEATURE_VERSION);
+    let mut desk = Desk::with_settings_file();
     assert_eq!(desk.ask("CONFIG REWRITE"), OK);
     desk.ask("CONFIG SET timeout 7\r\nCONFIG SET timeout 0 loglevel info");
     assert_eq!(desk.ask("CONFIG REWRITE"), OK, "it is as it was");
@@ -143,19 +139,6 @@ fn a_client_is_idle_from_its_last_reply_on() {
     };
     assert!(!is_idle_at(&mut desk, 2 * SECOND) && !is_idle_at(&mut desk, 3 * SECOND));
     assert!(is_idle_at(&mut desk, 3 * SECOND + 1));
-}
-
-#[test]
-fn feature_version_1_refuses_lru_and_keeps_its_tuning_on_the_node() {
-    for version in [1, warlock_store::FEATURE_VERSION] {
-        let mut desk = Desk::with_settings_file(version);
-        let reply = desk.configure("maxmemory-policy ALLKEYS-LRU");
-        let is_refused = reply.contains("`warlock-admin upgrade status`");
-        assert_eq!((is_refused, reply == OK), (version == 1, version > 1), "{reply}");
-        assert_eq!(desk.configure("maxmemory-samples 10 maxmemory-policy volatile-ttl"), OK);
-        assert!(desk.configure("maxmemory-samples 0").contains("must be between 1 and"));
-        assert_eq!(desk.parameter("maxmemory-samples"), "10");
-    }
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use super::*;
 use crate::scheduler::window::FIRST_BYTES;
 
-fn far(version: u32, long_bytes_ahead: usize) -> Desk {
-    let mut desk = Desk::at_version(Limits::DEFAULT, version);
+fn far(long_bytes_ahead: usize) -> Desk {
+    let mut desk = Desk::with_limits(Limits::DEFAULT);
     desk.turn.shared.pace.publish(Span::from_millis(80), long_bytes_ahead);
     desk.turn.begin();
     desk
@@ -35,7 +35,7 @@ impl Desk {
 
 #[test]
 fn each_reply_makes_room_for_the_next_command() {
-    let mut desk = far(2, 0);
+    let mut desk = far(0);
     desk.receive(set(FIRST_BYTES / 8).repeat(10));
     assert_eq!(desk.sent_in_parts(), [false; 8]);
     desk.answer_oldest();
@@ -45,9 +45,8 @@ fn each_reply_makes_room_for_the_next_command() {
 #[test]
 fn a_long_command_that_fits_the_window_goes_whole() {
     for (mut desk, length, in_parts) in [
-        (far(2, 0), 100 * KIB, false),
-        (far(2, 0), FIRST_BYTES / 2, true),
-        (far(1, 0), 100 * KIB, true),
+        (far(0), 100 * KIB, false),
+        (far(0), FIRST_BYTES / 2, true),
         (Desk::new(), 100 * KIB, true),
     ] {
         desk.receive(set(length));
@@ -57,7 +56,7 @@ fn a_long_command_that_fits_the_window_goes_whole() {
 
 #[test]
 fn long_commands_follow_each_other_and_nothing_else_follows_them() {
-    let mut desk = far(2, 300 * KIB);
+    let mut desk = far(300 * KIB);
     desk.receive(set(200 * KIB).repeat(4) + "SET short 1\r\n" + &set(200 * KIB));
     assert_eq!(desk.sent_in_parts(), [true; 3]);
     for expected in [&[true][..], &[], &[], &[false], &[true], &[]] {

@@ -72,7 +72,7 @@ impl Desk {
 
 #[test]
 fn only_the_keys_that_the_target_confirms_are_deleted() {
-    for version in 1..=warlock_store::FEATURE_VERSION {
+    for version in warlock_store::FEATURE_FLOOR..=warlock_store::FEATURE_VERSION {
         let mut desk = Desk::master_at(version);
         ["SET a 1 PX 5000", "MSET b 2 c 3"].into_iter().for_each(|it| drop(desk.other(it)));
         let job = desk.begin_migrate("\"\" 3 0 AUTH2 me sesame KEYS a none b c\r\nGET b");
@@ -103,7 +103,7 @@ fn a_key_that_changes_on_its_way_is_kept() {
         (stream, "XACK k g 1"),
         (stream, "XGROUP CREATE k h 0"),
     ];
-    for version in 1..=warlock_store::FEATURE_VERSION {
+    for version in warlock_store::FEATURE_FLOOR..=warlock_store::FEATURE_VERSION {
         for (making, change) in changes {
             let mut desk = Desk::master_at(version);
             making.split(", ").for_each(|line| drop(desk.other(line)));

@@ -1,6 +1,5 @@
 //! Connections that are parked, subscribe or track keys, with a core that a test plays.
 
-use warlock_store::limits::SHORT_VALUE;
 use warlock_store::{Event, Process};
 
 use super::*;
@@ -26,7 +25,7 @@ impl Desk {
     fn tell(&mut self, events: Vec<Event>) {
         let undelivered = Undelivered::default();
         let events = Some(Arc::new(Events::new(events, &undelivered)));
-        let replies = Replies::new(Vec::new(), Vec::new(), &undelivered).among(events, Vec::new());
+        let replies = Replies::new(Vec::new(), Vec::new()).among(events, Vec::new());
         self.take(Answer::Replies(replies));
     }
 
@@ -248,22 +247,6 @@ fn a_reset_whose_reply_is_skipped_has_none() {
     let mut desk = Desk::new();
     desk.receive("CLIENT REPLY SKIP\r\nRESET\r\nPING\r\n");
     assert_eq!(desk.replies(), "+PONG\r\n");
-}
-
-#[test]
-fn at_version_3_pops_of_long_elements_are_in_the_log_one_at_a_time_however_they_get_there() {
-    let fill = format!("RPUSH long {0} {0}\r\n", "x".repeat(SHORT_VALUE));
-    for pipeline in ["LMPOP 1 long LEFT\r\nLMPOP 1 long LEFT\r\n", "RENAME long k\r\nLPOP k\r\n"] {
-        let mut desk = Desk::at_version(Limits::DEFAULT, 3);
-        desk.receive(&fill);
-        desk.execute();
-        desk.receive(pipeline);
-        let asks = desk.finish();
-        assert!(
-            matches!(asks, [WorkerRequest::Write(chunk)] if chunk.calls.len() == 1),
-            "{pipeline}"
-        );
-    }
 }
 
 #[test]

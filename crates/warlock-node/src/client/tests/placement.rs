@@ -103,15 +103,3 @@ fn only_an_administrator_may_change_or_list() {
     desk.set_user("default +warlock|priority");
     assert_eq!(desk.run("WARLOCK PRIORITY 2 1"), OK);
 }
-
-#[test]
-fn during_an_upgrade_a_change_is_refused() {
-    let mut desk = Desk::at_version(Limits::DEFAULT, 1);
-    desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX / 2)));
-    enter(&desk, members(100));
-    for line in ["WARLOCK LOCAL-READS ADD 2", "WARLOCK PRIORITY 2 1"] {
-        let reply = desk.run(line);
-        assert!(reply.starts_with("-ERR") && reply.contains("needs feature version 2"), "{reply}");
-    }
-    assert!(holders(&mut desk).is_empty());
-}

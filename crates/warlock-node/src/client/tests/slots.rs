@@ -71,22 +71,3 @@ fn what_applications_send_shares_its_slot() {
         assert_eq!(entries_at_once(&mut master(), &input), entries * DEPTH, "{lines}");
     }
 }
-
-#[test]
-fn without_budgets_in_the_state_a_heavy_command_or_a_value_waits_for_earlier_replies() {
-    for (lines, entries) in [
-        ("SET k v", DEPTH),
-        ("MULTI; INCR n; EXEC", DEPTH),
-        ("SUNIONSTORE a b c", 1),
-        ("GETDEL k", 1),
-        ("MULTI; INCR n; GET k; EXEC", 1),
-        ("MULTI; LTRIM l 0 9; EXEC", 1),
-    ] {
-        let input = format!("{}\r\n", lines.replace("; ", "\r\n")).repeat(DEPTH);
-        assert_eq!(
-            entries_at_once(&mut Desk::at_version(Limits::DEFAULT, 3), &input),
-            entries,
-            "{lines}"
-        );
-    }
-}

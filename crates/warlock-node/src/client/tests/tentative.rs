@@ -1,6 +1,6 @@
 //! Commands that may block share a slot, and nothing passes one that does block (B4).
 
-use warlock_store::{Directive, Process};
+use warlock_store::Directive;
 
 use super::transactions::{apply, master, meanwhile, say};
 use super::*;
@@ -78,15 +78,6 @@ fn five_hundred_commands_that_need_not_block_take_few_slots() {
             assert!(!desk.replies().contains("-ERR") && desk.connection.pipeline.is_quiet());
         }
     }
-}
-
-#[test]
-fn at_version_3_each_takes_its_own_slot() {
-    let mut desk = Desk::at_version(Limits::DEFAULT, 3);
-    desk.applier.begin_proposal(Process { node: 1, start: 1 }, true);
-    meanwhile(&mut desk, "RPUSH a 1 2");
-    send(&mut desk, "BLPOP a 0; BLPOP a 0");
-    assert_eq!((slots(&mut desk), words(&mut desk)), (vec![1, 1], "a 1 a 2".to_owned()));
 }
 
 #[test]

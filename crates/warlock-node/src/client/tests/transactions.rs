@@ -36,9 +36,7 @@ pub(super) fn apply(desk: &mut Desk, entries: &[u8], calls: &[Caller]) {
     }
     desk.applier.end_batch();
     let events = Arc::new(Events::new(desk.applier.take_events(), &undelivered));
-    desk.answer(Answer::Replies(
-        Replies::new(bytes, ends, &undelivered).among(Some(events), marks),
-    ));
+    desk.answer(Answer::Replies(Replies::new(bytes, ends).among(Some(events), marks)));
 }
 
 /// Has another client send a command.
@@ -88,7 +86,7 @@ fn transact(desk: &mut Desk, lines: &str) -> String {
 
 #[test]
 fn replies_stand_at_their_places_in_every_version() {
-    for version in [1, warlock_store::FEATURE_VERSION] {
+    for version in [warlock_store::FEATURE_FLOOR, warlock_store::FEATURE_VERSION] {
         let mut desk = Desk::at_version(Limits::DEFAULT, version);
         desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
         desk.applier.begin_proposal(Process { node: 1, start: 1 }, true);
@@ -184,16 +182,6 @@ fn a_subscriber_gets_what_is_published_from_its_place_on_behind_the_reply() {
                     -ERR Can't execute 'get'";
     let replies = shown(&mut desk);
     assert!(replies.starts_with(expected), "{replies}");
-}
-
-#[test]
-fn subscriptions_are_refused_while_old_nodes_could_not_apply_them() {
-    let mut desk = Desk::at_version(Limits::DEFAULT, 1);
-    let replies = say(&mut desk, "MULTI; SUBSCRIBE a; EXEC");
-    assert!(
-        replies.contains("newer feature version") && replies.contains("-EXECABORT"),
-        "{replies}"
-    );
 }
 
 #[test]

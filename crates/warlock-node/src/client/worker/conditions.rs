@@ -40,7 +40,7 @@ impl Conditions {
     pub(super) fn read(shared: &Shared) -> Self {
         Self {
             closure: shared.closure(),
-            is_loading: !shared.recovered.load(Ordering::Acquire),
+            is_loading: !shared.recovered.load(Ordering::Acquire) || shared.is_below_floor(),
             knows_users: shared.logins.knows_users(),
             feature_version: shared.store.feature_version(),
             lacks_room: shared.lacks_room.load(Ordering::Relaxed),
@@ -64,7 +64,8 @@ impl Conditions {
         self.closure
     }
 
-    /// Whether the node is recovering, or lacks what others have decided.
+    /// Whether the node is recovering, lacks what others have decided, or awaits the floor of the
+    /// feature versions.
     pub(crate) const fn is_loading(&self) -> bool {
         self.is_loading
     }

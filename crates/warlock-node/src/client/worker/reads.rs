@@ -9,7 +9,7 @@ use warlock_store::entry::{self, Entries, Head, Kind, User};
 use warlock_store::{Lookups, Reader};
 
 use crate::api::shared::Shared;
-use crate::api::worker::{Answer, Caller, Chunk, Replies, Undelivered, WorkerRequest};
+use crate::api::worker::{Answer, Caller, Chunk, Replies, WorkerRequest};
 use crate::statistics::words::slow_words;
 use crate::statistics::{CommandReport, Remarks, SlowCommand};
 
@@ -100,7 +100,7 @@ impl Reads {
             }));
             count = REPLIED_MAX.saturating_sub(bytes.len()).div_ceil(longest);
         }
-        (Replies::new(bytes, ends, &Undelivered::default()), lookups)
+        (Replies::new(bytes, ends), lookups)
     }
 
     /// Removes the reads behind the first `count`, if there are any.

@@ -221,9 +221,8 @@ mod tests {
         Checks::new(overview, node(1), NOW, Some(Instant::from_nanos(0)))
     }
 
-    /// `warlock-admin` 0.1.0 chooses retries and advice by these phrases.
     #[test]
-    fn refusals_keep_the_phrases_that_released_tools_match() {
+    fn a_refusal_names_its_cause_and_ends_with_its_code() {
         let (led, leaderless) = (overview(Some(1)), overview(None));
         let of = |refusal| checks(&led).refusal(&refusal);
         let not_there = |number, found: &str| {
@@ -254,7 +253,7 @@ mod tests {
             let OperatorError::Refused(code, message) = &error else { panic!("{error}") };
             assert!(message.contains(phrase), "{error}");
             assert_eq!(error.to_string(), format!("REFUSED {message} [{code}]"));
-            assert_eq!(ErrorCode::of_reply(&format!("REFUSED {message}")), Some(*code), "{error}");
+            assert_eq!(ErrorCode::of_reply(&error.to_string()), Some(*code), "{error}");
         }
         let transfer = checks(&led).transfer(Some(node(2))).unwrap_err().to_string();
         assert!(transfer.starts_with("REFUSED n2 cannot lead: "), "{transfer}");

@@ -53,16 +53,17 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    /// The body of the note that passes a client's command to the master of `ballot`.
+    /// The body of the note that passes a command to the master of `ballot`. Without a `client`,
+    /// the reply is dropped.
     pub(crate) fn ask(
         &mut self,
         now: Instant,
-        client: Client,
+        client: Option<Client>,
         (ballot, view): (Ballot, View),
         words: Vec<String>,
     ) -> Bytes {
         self.last = now.nanos().max(self.last + 1);
-        self.waiting.insert(self.last, (client, now.after(PATIENCE)));
+        self.waiting.extend(client.map(|it| (self.last, (it, now.after(PATIENCE)))));
         encode(&Request { id: self.last, ballot: ballot.to_string(), view: view.number(), words })
     }
 
@@ -123,7 +124,12 @@ mod tests {
         let (now, client, node) = (Instant::from_nanos(1), (0, ConnectionId(7)), NodeId::new(2));
         let ballot = |round| Ballot { view: View::new(4), round, node: NodeId::new(1) };
         let [first, second] = ["3", "4"].map(|it| {
-            follower.ask(now, client, (ballot(1), View::new(4)), vec!["remove".into(), it.into()])
+            follower.ask(
+                now,
+                Some(client),
+                (ballot(1), View::new(4)),
+                vec!["remove".into(), it.into()],
+            )
         });
         let Some((Asker::Member(_, id), Some(Operation::Change(change)))) =
             master.take_request(node, Some(ballot(1)), &first)

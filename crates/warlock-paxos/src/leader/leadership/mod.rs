@@ -95,7 +95,7 @@ impl Leadership {
             ballot,
             adopted_at: now,
             barrier,
-            feature_version: FeatureVersion::FIRST,
+            feature_version: cx.upgrade.floor(),
             queue: ProposalQueue::default(),
             window: Window::new(from),
             replication: Replication::default(),

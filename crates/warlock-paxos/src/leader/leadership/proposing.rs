@@ -197,21 +197,18 @@ impl Leadership {
                 slot.distance_from(decided) < WINDOW_MAX && slot >= self.barrier,
                 "W1: {slot} is beyond the window of {decided}"
             );
-            let proposals = self.take_batch(cx, now);
+            let proposals = self.take_batch();
             let batch = Batch::new(self.stamp(cx, now), &proposals);
             self.propose(cx, now, batch, out);
         }
         self.window.next_slot() > first
     }
 
-    fn take_batch(&mut self, cx: &Context, now: Instant) -> Vec<Proposal> {
+    fn take_batch(&mut self) -> Vec<Proposal> {
         let Some(enough) = self.window.batch_bytes(self.queue.bytes()) else {
             return self.queue.take_batch(usize::MAX, BATCH_BYTES);
         };
-        // Large batches may need a promise in parts, which release 0.1.0 cannot send or receive.
-        let mut supports = cx.detector.supports(now).flatten().chain([cx.upgrade.own()]);
-        let is_mixed = supports.any(|it| it.newest == FeatureVersion::FIRST);
-        self.queue.take_batch(enough, if is_mixed { BATCH_BYTES } else { FAR_BATCH_BYTES })
+        self.queue.take_batch(enough, FAR_BATCH_BYTES)
     }
 
     /// Returns every queued proposal to its sender, which may then send it to another master.

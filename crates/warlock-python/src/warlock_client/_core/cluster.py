@@ -192,9 +192,9 @@ class Cluster:
             if is_error(reply, "UNKNOWN ") and not is_error(reply, FINAL_UNKNOWN):
                 raise ConnectionError(reply.text)
             attempts.unknown -= 1
-            if is_error(reply, "CLUSTERDOWN ", "LOADING ", "TRYAGAIN ", "BUSY "):
+            if is_error(reply, "CLUSTERDOWN ", "LOADING ", "TRYAGAIN "):
                 # A script can fail in the last two ways after it has written.
-                attempts.unknown += is_error(reply, "TRYAGAIN ", "BUSY ")
+                attempts.unknown += is_error(reply, "TRYAGAIN ")
                 raise ConnectionError(reply.text)
         except BaseException as error:
             connection.close()

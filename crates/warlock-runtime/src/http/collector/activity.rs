@@ -10,7 +10,6 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 use warlock_node::status::EtcdStatus;
 use warlock_node::{Histogram, Shared};
-use warlock_store::Feature;
 
 use super::Output;
 use crate::process::clock;
@@ -41,12 +40,10 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         "Requests that wait, once for each lock that they name",
         counts.waiting,
     )?;
-    if shared.store.has(Feature::LockIndexes) {
-        let help = "Age of the oldest request that waits, or 0. Absent under feature version 1";
-        let longest = Duration::from_millis(shared.longest_lock_wait(clock::now()).millis());
-        out.seconds("locks_longest_wait_seconds", help, longest.as_secs_f64())?;
-        out.gauge("sessions", "Open sessions. Absent under feature version 1", counts.sessions)?;
-    }
+    let longest = Duration::from_millis(shared.longest_lock_wait(clock::now()).millis());
+    let help = "Age of the oldest request that waits, or 0";
+    out.seconds("locks_longest_wait_seconds", help, longest.as_secs_f64())?;
+    out.gauge("sessions", "Open sessions", counts.sessions)?;
     let locks = &activity.locks;
     out.counters(&[
         ("locks_granted", "Requests that got their locks", &locks.granted),

@@ -43,7 +43,7 @@ pub struct LocalIdentity {
     pub cluster: String,
     pub node: NodeId,
     pub incarnation: Incarnation,
-    /// That of the settings. Release 0.1.0 assumes that every grant has this length (L1).
+    /// That of the settings. It is part of the hello, and may differ between nodes.
     pub lease: Span,
     /// Must be equal on all nodes: a grant protects only a master that assumes the same (L1).
     pub(crate) clock_error_per_mille: u64,
@@ -212,7 +212,7 @@ pub struct Accept {
     /// How many lanes the listener accepts.
     pub(super) lanes: u8,
     pub boots: BootReport,
-    /// The listener has no `tls.cert_file`. Releases before 0.3.0 do not say.
+    /// The listener has no `tls.cert_file`.
     pub(super) lacks_certificate: bool,
 }
 

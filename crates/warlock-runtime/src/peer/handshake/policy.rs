@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use warlock_errors::Phrase;
 use warlock_node::{compare_clusters, incarnation_of};
 use warlock_paxos::{Incarnation, Membership, NodeId};
-use warlock_store::{Feature, Version};
+use warlock_store::FEATURE_FLOOR;
 use warlock_wal::ClusterId;
 
 use super::{Hello, LocalIdentity, Preamble, Purpose};
@@ -43,6 +43,11 @@ pub enum Mismatch {
          only {supported}: upgrade that node"
     )]
     Outdated { node: NodeId, program: String, supported: u32, in_force: u32 },
+    #[error(
+        "{node} runs warlockd {program}, which cannot be in one cluster with this release. To \
+         upgrade from a release before 0.5.0, stop all nodes, and start them all with the new one"
+    )]
+    Unsupported { node: NodeId, program: String },
     /// The peer's data directory was rolled back, or runs twice.
     #[error("{0}")]
     Boot(String),
@@ -51,8 +56,8 @@ pub enum Mismatch {
     #[error("{0} is permanently excluded from its cluster")]
     Barred(NodeId),
     #[error(
-        "{} by tls-peers or tls.peer_ca_file, and the connection is plain: the node \
-         that dials needs 0.2.0 or later, and for tls.peer_ca_file a valid tls.cert_file",
+        "{} by tls-peers or tls.peer_ca_file, and the connection is plain: for \
+         tls.peer_ca_file, the node that dials needs a valid tls.cert_file",
         Phrase::TlsRequired.text()
     )]
     Plain,
@@ -119,14 +124,6 @@ impl Hello {
             let remedy = "all nodes use redis, with the same modules, or none does";
             return differs("backend.kind", &remote.backend, &local.backend, remedy);
         }
-        // Later releases state the length of each grant. An old listener makes this check itself.
-        if remote.lease != local.lease
-            && !Version::new(self.feature_version).has(Feature::LeaseLengths)
-        {
-            let (theirs, own) = (remote.lease.millis(), local.lease.millis());
-            let remedy = "release 0.1.0 needs the same on all nodes: change it after the upgrade";
-            return differs("consensus.lease_ms", &theirs, &own, remedy);
-        }
         let (theirs, own) = (remote.clock_error_per_mille, local.clock_error_per_mille);
         if theirs != own {
             return differs("consensus.clock_error_max", &theirs, &own, "both are per mille");
@@ -134,14 +131,18 @@ impl Hello {
         Ok(())
     }
 
-    /// Checks that the dialer's program can follow a log at the feature version `in_force`.
+    /// Checks that the dialer's program can follow a log at the feature version `in_force`, or at
+    /// the floor if that is higher.
     pub(in crate::peer) fn check_program(&self, in_force: u32) -> Result<(), Mismatch> {
         let (node, supported) = (self.identity.node, self.feature_version);
-        if supported < in_force {
-            let program = self.identity.version.clone();
-            return Err(Mismatch::Outdated { node, program, supported, in_force });
+        let program = self.identity.version.clone();
+        if supported < FEATURE_FLOOR {
+            Err(Mismatch::Unsupported { node, program })
+        } else if supported < in_force {
+            Err(Mismatch::Outdated { node, program, supported, in_force })
+        } else {
+            Ok(())
         }
-        Ok(())
     }
 }
 

@@ -206,13 +206,24 @@ fn every_disagreement_has_its_reason() {
     let mut shorter = hello();
     shorter.identity.lease = Span::from_millis(400);
     assert_eq!(shorter.check(&local), Ok(()));
-    let lease = Hello { feature_version: 1, ..shorter }.check(&local).unwrap_err().to_string();
-    assert!(lease.starts_with("consensus.lease_ms differs: 400 on n1, 500 on n2"), "{lease}");
     assert!(refusal(|h| h.identity.clock_error_per_mille = 1).contains("clock_error_max"));
     let seed = Secret::new([1; 32]);
     let purpose = Purpose::Join { address: "a:1".into(), observer: false, seed, token: None };
     let impostor = Hello::request(&identity(1), purpose).check(&local).unwrap_err().to_string();
     assert!(impostor.starts_with("the data directory does not match"), "{impostor}");
+}
+
+#[test]
+fn a_program_below_the_floor_is_refused_whatever_version_is_in_force() {
+    let check = |feature_version, in_force| {
+        Hello { feature_version, ..hello() }.check_program(in_force).map_err(|it| it.to_string())
+    };
+    let floor = warlock_store::FEATURE_FLOOR;
+    for supported in 1..floor {
+        assert!(check(supported, 1).unwrap_err().contains("stop all nodes"), "{supported}");
+    }
+    assert_eq!([check(floor, 1), check(floor, floor)], [Ok(()), Ok(())]);
+    assert!(check(floor, floor + 1).unwrap_err().ends_with("upgrade that node"));
 }
 
 async fn read(bytes: &[u8]) -> Result<Vec<u8>, HandshakeError> {

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant as Deadline};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use warlock_node::Shared;
-use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerRequest};
+use warlock_node::api::worker::{Answer, Chunk, Replies, WorkerRequest};
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
 use warlock_node::status::{NodePlacement, NodeStatus, Role, State, Status};
@@ -144,11 +144,7 @@ impl Core {
         }
         assert!(entries.next(&mut spans).is_none(), "an entry without a call");
         self.applier.end_batch();
-        self.queues[chunk.worker].push(Answer::Replies(Replies::new(
-            bytes,
-            ends,
-            &Undelivered::default(),
-        )));
+        self.queues[chunk.worker].push(Answer::Replies(Replies::new(bytes, ends)));
     }
 }
 

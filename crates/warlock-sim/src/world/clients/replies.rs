@@ -127,7 +127,7 @@ impl World {
             };
         }
         let reply = match (shape, value) {
-            (Shape::Done | Shape::Watching(_), Value::Simple(text)) if text == "OK" => Reply::Done,
+            (Shape::Done | Shape::Watching(..), Value::Simple(text)) if text == "OK" => Reply::Done,
             (Shape::Any, _) | (Shape::Unchanged, Value::Integer(0)) => Reply::Done,
             (Shape::Placed(holds), _) => self.count_placed(*holds),
             (Shape::Hello, Value::Map(_) | Value::Array(_)) => Reply::Done,
@@ -194,9 +194,9 @@ impl World {
 
     /// A client that watches a counter will set it to the next number.
     fn note_watched(&mut self, index: usize, shape: &Shape, outcome: &Outcome) {
-        if let Shape::Watching(registered) = shape {
+        if let Shape::Watching(key, time) = shape {
             self.clients[index].registered =
-                registered.filter(|_| matches!(outcome, Outcome::Ok(_)));
+                matches!(outcome, Outcome::Ok(_)).then_some((*key, *time));
         }
         if let (Shape::Watched(key), Outcome::Ok(Reply::Value(value))) = (shape, outcome) {
             let text = value.map_or(&b"0"[..], |value| self.history.value_bytes(value));

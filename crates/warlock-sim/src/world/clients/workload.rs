@@ -3,7 +3,6 @@
 use warlock_checkers::forms::{ELEMENT_LENGTH, Form};
 use warlock_checkers::history::{Command, Key, Value};
 use warlock_resp::encode_request;
-use warlock_store::Feature;
 
 use super::super::World;
 
@@ -71,7 +70,7 @@ pub(in super::super) enum Shape {
     /// What a transaction replies that wrote so many keys.
     Written(usize),
     /// `OK`, of `WATCH`; with its counter and the time, if the log is to register it.
-    Watching(Option<(Key, u64)>),
+    Watching(Key, u64),
     /// 0 or `WRONGTYPE`, of a write that changes nothing.
     Unchanged,
     /// A value or nothing, of a counter that the client watches.
@@ -182,7 +181,7 @@ impl World {
         let is_plain = Form::of(name.as_bytes()) == Form::Key;
         if is_plain && !self.clients[index].is_watching && self.random.chance(300) {
             self.clients[index].is_watching = true;
-            return self.watch(index, key, &name);
+            return self.watch(key, &name);
         }
         let by = i64::try_from(self.random.between(1, 3)).expect("small");
         let words = [name.as_bytes(), by.to_string().as_bytes()].map(<[u8]>::to_vec);
@@ -191,10 +190,8 @@ impl World {
     }
 
     /// Watches a counter and reads it, sometimes around a write that must abort no transaction.
-    fn watch(&mut self, index: usize, key: Key, name: &str) -> Vec<Asked> {
-        let process = self.nodes[self.clients[index].node].process.as_ref();
-        let is_registered = process.is_some_and(|it| it.shared.store.has(Feature::Watches));
-        let shape = Shape::Watching(is_registered.then_some((key, self.time)));
+    fn watch(&mut self, key: Key, name: &str) -> Vec<Asked> {
+        let shape = Shape::Watching(key, self.time);
         let mut asked = vec![Asked::aside(shape, request(&[b"WATCH", name.as_bytes()]))];
         if self.random.chance(300) {
             asked.push(Asked::aside(Shape::Unchanged, request(&[b"SREM", name.as_bytes(), b"x"])));

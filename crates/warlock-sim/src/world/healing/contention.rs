@@ -4,7 +4,6 @@
 use warlock_checkers::actors::SingleCall;
 use warlock_checkers::check::{Violation, claimed_in_time};
 use warlock_resp::Value;
-use warlock_store::Feature;
 
 use super::super::World;
 use super::super::profile::{MILLISECOND, SECOND};
@@ -70,10 +69,8 @@ impl World {
     }
 
     fn scenario(&mut self) -> Option<Scenario> {
-        let master = self.nodes[self.serving()?].process.as_ref()?;
-        if !master.shared.store.has(Feature::Reservations) {
-            None
-        } else if self.profile.cast.has_queues {
+        self.serving()?;
+        if self.profile.cast.has_queues {
             Some(self.random.pick(&QUEUES))
         } else {
             self.profile.cast.has_locks.then_some(LOCK)

@@ -5,7 +5,6 @@ use warlock_checkers::actors::SingleCall;
 use warlock_checkers::check::Violation;
 use warlock_paxos::Batch;
 use warlock_resp::{RequestSpans, Value};
-use warlock_store::Feature;
 use warlock_store::entry::Entries;
 
 use super::super::World;
@@ -61,10 +60,7 @@ impl World {
             return Ok(());
         };
         let voting = Vec::from_iter(self.voting().into_iter().map(Self::index_of));
-        let (node, process) = (self.random.pick(&voting), self.nodes[master].process.as_ref());
-        if !process.is_some_and(|it| it.shared.store.has(Feature::PatientOffers)) {
-            return Ok(());
-        }
+        let node = self.random.pick(&voting);
         self.counters.logs_shared += 1;
         // Commands may time out behind the reports.
         self.rest_end = self.time + 10 * PATIENCE;

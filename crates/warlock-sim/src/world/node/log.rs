@@ -5,7 +5,6 @@ use warlock_node::assembly::{self, Embedder};
 use warlock_node::limits::SNAPSHOT_REST;
 use warlock_node::{SnapshotEvent, SnapshotJob};
 use warlock_paxos::{Output, Record, Slot};
-use warlock_store::Feature;
 use warlock_wal::WalError;
 
 use super::super::World;
@@ -56,7 +55,6 @@ impl Process {
             }
             self.appended += 1;
         }
-        self.wal.set_late_seals(self.shared.store.has(Feature::LateSeals));
         self.wal.sync()?;
         let covered = self.syncing.iter().filter_map(|op| match op {
             LogOp::Truncate(slot) => Some(*slot),

@@ -27,12 +27,11 @@ impl World {
     pub(in super::super) fn dispatch(&mut self, from: NodeIndex, to: NodeId, message: &Message) {
         let to = Self::index_of(to);
         let link = self.network.link(from, to);
-        let version = self.message_version([from, to]);
-        if !self.network.links[link].is_open || !message.exists_in(version) {
+        if !self.network.links[link].is_open {
             return;
         }
         let mut bytes = Vec::with_capacity(64);
-        encode(message, version, &mut bytes);
+        encode(message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
         self.trace.mix_bytes(&bytes);
         self.trace_message(from, to, message);
         self.transmit(link, Frame { bytes: bytes.into(), is_content: message.is_content() });

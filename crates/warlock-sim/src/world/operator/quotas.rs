@@ -1,7 +1,6 @@
 //! Operators set and delete quotas, and every node compares its sums with a recount (T8). In some
 //! runs the quotas are reached, or the memory is full without eviction.
 
-use warlock_store::Feature;
 use warlock_store::access::{Act, Change};
 
 use super::super::World;
@@ -17,9 +16,6 @@ impl World {
     pub(in super::super) fn change_quotas(&mut self) {
         let Some(index) = self.serving().filter(|_| self.profile.has_quotas) else { return };
         let Some(process) = &self.nodes[index].process else { return };
-        if !process.shared.store.has(Feature::Tenants) {
-            return;
-        }
         let (used, small) = (process.shared.store.used_bytes(), self.random.pick(&[1, 300, 3000]));
         let reached = [Some(small); 4].into_iter().filter(|_| self.profile.lacks_room);
         for max_bytes in [None, Some(AMPLE), Some(2 * AMPLE)].into_iter().chain(reached) {

@@ -5,8 +5,6 @@ use warlock_data::log::entry::{Head, Kind};
 use warlock_keyspace::keyspace::settings::Policy;
 
 use super::*;
-use crate::commands::Outcome;
-use crate::commands::step::Step;
 use crate::conformance::{Replica, with_request};
 use crate::{COMMANDS, Directive, Transaction};
 
@@ -15,15 +13,9 @@ pub(super) const VERSION_0: Differences = Differences {
     missing_commands: &["getdel", "object|encoding"],
     missing_directives: &["LIMIT"],
     missing_settings: &["maxmemory-policy"],
-    functions: &[("strlen", old_strlen)],
     lengths: &[],
     summaries: &[],
 };
-
-fn old_strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
-    step.reply.simple("old");
-    Ok(())
-}
 
 fn at(version: u32) -> Replica {
     let mut replica = Replica::new(crate::new(4));
@@ -72,18 +64,6 @@ fn help_lists_the_subcommands_of_the_version_in_force() {
     assert_eq!([lists_it(0), lists_it(1)], [false, true]);
     let is_old = |version| text(at(version).apply(&[b"OBJECT", b"HELP"])).contains("always 0");
     assert_eq!([is_old(1), is_old(2)], [true, false]);
-}
-
-#[test]
-fn a_changed_command_runs_its_old_function() {
-    for (version, expected) in [(0, "+old\r\n"), (1, ":0\r\n")] {
-        let mut replica = at(version);
-        for reply in on_every_path(&mut replica, "STRLEN k") {
-            assert!(reply.ends_with(expected), "version {version}: {reply}");
-        }
-        let beside_log = replica.read(&[b"STRLEN", b"k"], replica.log_time_us);
-        assert_eq!(beside_log.map(text).as_deref(), Some(expected));
-    }
 }
 
 #[test]
@@ -148,9 +128,6 @@ fn every_difference_names_something_that_exists() {
         let reworded = differences.summaries.iter().map(|(name, _)| name);
         for name in differences.missing_commands.iter().chain(reworded) {
             assert!(specs().any(|spec| spec.name == *name), "{name}");
-        }
-        for (name, _) in differences.functions {
-            assert!(COMMANDS.iter().any(|spec| spec.name == *name), "{name}: name the family");
         }
         for name in differences.missing_settings {
             let is_policy = Policy::parse(name.as_bytes()).is_ok();

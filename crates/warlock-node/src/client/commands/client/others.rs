@@ -3,7 +3,7 @@
 
 use warlock_paxos::NodeId;
 use warlock_resp::ReplyWriter;
-use warlock_store::{CommandError, Feature};
+use warlock_store::CommandError;
 
 use super::filter::{Options, Scope};
 use crate::api::queries::{Condition, Filter, ID_LENGTH, Query};
@@ -13,7 +13,7 @@ use crate::client::commands::call::{
 use crate::client::front::orders::Pause;
 use crate::client::limits::PAUSE_MAX;
 use crate::limits::QUERY_LENGTH_MAX;
-use crate::status::{NodeStatus, State};
+use crate::status::NodeStatus;
 
 const NO_SUCH_CLIENT: &str = "ERR No such client";
 
@@ -112,8 +112,6 @@ pub(crate) fn covers_cluster(node: NodeView<'_>, query: &Query) -> bool {
 }
 
 /// Whether other members have to carry out the query, too.
-///
-/// While a member runs release 0.1.0, the default scope is the node, as it is on that member.
 fn needs_others(
     node: NodeView<'_>,
     scope: Option<Scope>,
@@ -125,16 +123,9 @@ fn needs_others(
     }
     let status = node.status();
     let is_concerned =
-        |it: &&NodeStatus| it.id != status.local && query.concerns(NodeId::new(it.id));
-    let others: Vec<&NodeStatus> = status.nodes.iter().filter(is_concerned).collect();
-    let is_old =
-        |it: &&&NodeStatus| it.state != State::Down && it.supports(Feature::Notes) == Some(false);
-    let old: Vec<String> = others.iter().filter(is_old).map(|it| format!("n{}", it.id)).collect();
-    if others.is_empty() || (scope.is_none() && !old.is_empty()) {
+        |it: &NodeStatus| it.id != status.local && query.concerns(NodeId::new(it.id));
+    if !status.nodes.iter().any(is_concerned) {
         Ok(false)
-    } else if !old.is_empty() {
-        let old = old.join(", ");
-        Err(format!("ERR SCOPE CLUSTER needs release 0.2.0 on every node: upgrade {old}").into())
     } else if query.length() > QUERY_LENGTH_MAX {
         let limit =
             format!("ERR the filters for the cluster have at most {QUERY_LENGTH_MAX} bytes");

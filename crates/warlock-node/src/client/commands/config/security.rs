@@ -18,25 +18,17 @@ pub(super) fn is_named(request: Request<'_>) -> bool {
     words.any(|word| names().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
 }
 
-/// The change that sets a parameter; `None` if a cluster without users has this value anyway.
-pub(super) fn change(
-    node: NodeView<'_>,
-    name: &str,
-    value: &[u8],
-) -> Result<Option<Change>, String> {
+/// The change that sets a parameter.
+pub(super) fn change(node: NodeView<'_>, name: &str, value: &[u8]) -> Result<Change, String> {
     let mut policy = Policy::default();
     if name != PASSWORD {
         policy.set(name, value).map_err(|why| refusal(name, why))?;
-    }
-    if let Err(error) = node.require_users() {
-        let is_default = policy == Policy::default() && (name != PASSWORD || value.is_empty());
-        return if is_default { Ok(None) } else { Err(error) };
     }
     if name == PASSWORD {
         let hash = format!("#{}", hex::encode(Sha256::digest(value)));
         let rules = ["resetpass", if value.is_empty() { "nopass" } else { &hash }];
         let rules = rules.map(|it| it.as_bytes().to_vec()).into();
-        return Ok(Some(Change::Users(UsersChange::Set { name: "default".to_owned(), rules })));
+        return Ok(Change::Users(UsersChange::Set { name: "default".to_owned(), rules }));
     }
     let needs_tls = [policy.tls_clients, policy.tls_http, policy.tls_peers];
     if needs_tls.iter().any(|it| it.is_required()) {
@@ -47,7 +39,7 @@ pub(super) fn change(
                    tls.peer_ca_file on every node";
         return Err(refusal(name, why));
     }
-    Ok(Some(Change::Policy { name: name.to_owned(), value: shown(value) }))
+    Ok(Change::Policy { name: name.to_owned(), value: shown(value) })
 }
 
 /// Fails unless every member is known to have a certificate.

@@ -2,7 +2,7 @@
 
 use warlock_paxos::{Slot, Span};
 use warlock_resp::{ReplyWriter, units};
-use warlock_store::{Feature, Settings, access};
+use warlock_store::{Settings, access};
 
 use super::knobs::Knob;
 use super::local::Adjustment;
@@ -50,7 +50,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
     for &(entry, value) in &found {
         match entry {
             Entry::Parameter(parameter) => plan.add_parameter(node, parameter, value)?,
-            Entry::Knob(knob) => plan.add_knob(node, knob, value)?,
+            Entry::Knob(knob) => plan.add_knob(knob, value)?,
         }
     }
     let Plan { mut adjustments, settings, named, mut changes } = plan;
@@ -74,9 +74,6 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
     if let Some(query) = query {
         // The log gives the reply, so nobody waits for the other nodes.
         call.batcher.ask(|worker| WorkerRequest::Query { worker, connection: NOBODY, query });
-    }
-    if !node.shared.store.has(Feature::Users) {
-        return Ok(Next::Configure(settings));
     }
     changes.extend((!settings.is_empty()).then_some(access::Change::Settings(settings)));
     call.act(audit_text(&found), changes)
@@ -149,7 +146,7 @@ impl Plan {
         let (name, current) = (parameter.0, Entry::Parameter(parameter).value(node));
         let why = match parameter.2 {
             Change::Security => {
-                self.changes.extend(security::change(node, name, value)?);
+                self.changes.push(security::change(node, name, value)?);
                 return Ok(());
             }
             // A tool that repeats the limit of the node must not make it that of the cluster.
@@ -167,17 +164,6 @@ impl Plan {
                 }
                 NOT_UPGRADED.to_owned()
             }
-            // Release 0.1.0 accepts these, and keeps them on the node.
-            Change::Cluster if Settings::TUNING.contains(&name) => {
-                self.settings.set(name, value).map_err(|why| refusal(name, why))?;
-                let shown = self.settings.get(name);
-                self.adjustments.push((
-                    name,
-                    current,
-                    Adjustment { shown, apply: Box::new(|_| ()) },
-                ));
-                return Ok(());
-            }
             Change::Cluster => NOT_UPGRADED.to_owned(),
             Change::Node(setter) => {
                 let adjustment = setter(node.front, value).map_err(|why| refusal(name, &why))?;
@@ -194,23 +180,10 @@ impl Plan {
         Err(refusal(name, &why))
     }
 
-    /// Feature version 1 has no place for knobs, so each node remembers its own.
-    fn add_knob(
-        &mut self,
-        node: NodeView<'_>,
-        knob: &'static Knob,
-        value: &[u8],
-    ) -> Result<(), String> {
-        let &(name, _, kind) = knob;
+    fn add_knob(&mut self, &(name, _, kind): &Knob, value: &[u8]) -> Result<(), String> {
         let shown = kind.take(value).map_err(|why| refusal(name, &why))?;
-        if node.shared.store.has_setting(Settings::REMEMBERED) {
-            let added =
-                self.add_setting(Settings::REMEMBERED, format!("{name}={shown}").as_bytes());
-            return added.map_err(|why| refusal(name, why));
-        }
-        let adjustment = Adjustment { shown, apply: Box::new(|_| ()) };
-        self.adjustments.push((name, Entry::Knob(knob).value(node), adjustment));
-        Ok(())
+        let added = self.add_setting(Settings::REMEMBERED, format!("{name}={shown}").as_bytes());
+        added.map_err(|why| refusal(name, why))
     }
 
     fn add_setting(&mut self, name: &'static str, value: &[u8]) -> Result<(), &'static str> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use warlock_resp::decimal;
-use warlock_store::{Feature, Pattern};
+use warlock_store::Pattern;
 
 use super::json;
 use crate::api::shared::Shared;
@@ -28,8 +28,7 @@ struct Overview<'a> {
     status: &'a Status,
     problems: Vec<Problem>,
     reports: BTreeMap<u16, Report>,
-    /// Absent under feature version 1, which does not count all of it.
-    locks: Option<Locks>,
+    locks: Locks,
     #[serde(skip_serializing_if = "Option::is_none")]
     etcd: Option<EtcdStatus>,
     events: Vec<Entry>,
@@ -59,12 +58,12 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
     let counted_on = status.voters().filter_map(|it| reports.get(&it.id)?.survives).min();
     let survives = status.survives().map(|own| own.min(counted_on.unwrap_or(own)));
     let counts = shared.store.statistics().locks;
-    let locks = shared.store.has(Feature::LockIndexes).then(|| Locks {
+    let locks = Locks {
         held: counts.held,
         waiting: counts.waiting,
         sessions: counts.sessions,
         longest_wait_ms: shared.longest_lock_wait(now).millis(),
-    });
+    };
     let mut problems = problems(&status, &shared.warnings());
     problems.extend(shared.certificate_notices(&status).into_iter().map(|notice| Problem {
         node: notice.node.or(Some(status.local)),

@@ -23,7 +23,6 @@ pub(super) fn local_reads(call: &mut Call<'_>) -> Outcome {
         _ => return Err(SYNTAX),
     };
     let member = member(call.node, word)?;
-    call.node.require_acts("a read lease needs")?;
     let text = format!("WARLOCK LOCAL-READS {verb} {}", member.node);
     change(call, text, PlacementChange::LocalReads(placed(&member), is_wished))
 }
@@ -41,7 +40,6 @@ pub(super) fn priority(call: &mut Call<'_>) -> Outcome {
         let message = format!("{} is not a voter, so it cannot be the master", member.node);
         return Err(OperatorError::refused(ErrorCode::NotAVoter, message).to_string().into());
     }
-    call.node.require_acts("a priority needs")?;
     let text = format!("WARLOCK PRIORITY {} {priority}", member.node);
     change(call, text, PlacementChange::Priority(placed(&member), priority))
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 use warlock_resp::units::parse_size;
 use warlock_store::access::Change;
 use warlock_store::limits::QUOTA_PREFIX_MAX;
-use warlock_store::{Feature, shown_prefix};
+use warlock_store::shown_prefix;
 
 use crate::client::commands::call::{Call, Outcome};
 
@@ -22,7 +22,6 @@ pub(super) fn quota(call: &mut Call<'_>) -> Outcome {
     if prefix.len() > QUOTA_PREFIX_MAX {
         return Err(format!("ERR a prefix has at most {QUOTA_PREFIX_MAX} bytes").into());
     }
-    call.node.require(Feature::Tenants, "a quota needs")?;
     let text = match max_bytes {
         Some(bytes) => format!("WARLOCK QUOTA SET {} {bytes}", shown_prefix(prefix)),
         None => format!("WARLOCK QUOTA DEL {}", shown_prefix(prefix)),

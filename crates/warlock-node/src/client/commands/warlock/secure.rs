@@ -84,7 +84,6 @@ fn stragglers(mut clients: Vec<Arc<Client>>, asking: Option<u64>) -> Stragglers 
 
 /// Makes the authority, a new secret, and an administrator whose password has this hash.
 fn init(call: &Call<'_>, hash: &[u8], user: &[u8]) -> Outcome {
-    call.node.require_users()?;
     let hash = <Fingerprint as hex::FromHex>::from_hex(hash).map(hex::encode);
     let hash = hash.map_err(|_| "ERR give the SHA-256 of the password as 64 hexadecimal digits")?;
     let (access, name) = (call.node.shared.store.access(), shown(user));

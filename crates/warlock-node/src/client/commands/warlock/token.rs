@@ -16,7 +16,6 @@ const NO_ID: &str =
     "ERR the id of a token is 12 hexadecimal digits: see `warlock-admin token list`";
 
 pub(super) fn token(call: &mut Call<'_>) -> Outcome {
-    call.node.require_users()?;
     let words = Vec::from_iter(call.args.rest().take(6).map(<[u8]>::to_ascii_lowercase));
     match Vec::from_iter(words.iter().map(Vec::as_slice))[..] {
         [b"create", ref options @ ..] => create(call, options),

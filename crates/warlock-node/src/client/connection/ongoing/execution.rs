@@ -78,15 +78,15 @@ impl Execution {
         self.agenda.put_back(item);
     }
 
-    /// What the next command sees of the state, if it has a stop in the log.
-    pub(crate) fn glimpse(&self, share: Share) -> Option<Arc<Glimpse>> {
-        self.glimpses.front().filter(|_| share != Share::None).cloned()
+    /// What the next command sees of the state.
+    pub(crate) fn glimpse(&self) -> Option<Arc<Glimpse>> {
+        self.glimpses.front().cloned()
     }
 
     /// Records that the next command has run, or has begun to wait.
-    pub(crate) fn note_run(&mut self, share: Share, closes: bool) {
+    pub(crate) fn note_run(&mut self, closes: bool) {
         self.is_last |= closes;
-        self.glimpses.pop_front_if(|_| share != Share::None);
+        self.glimpses.pop_front();
     }
 
     /// Records that the work stops for now.

@@ -9,7 +9,7 @@
 //! nothing but also counts the writes to other keys.
 
 use warlock_resp::{Frames, decimal, encode_request};
-use warlock_store::{CommandSpec, Feature, Transaction};
+use warlock_store::{CommandSpec, Transaction};
 
 use crate::api::jobs::{BackgroundJob, SendJob};
 use crate::client::commands::Migrate;
@@ -53,8 +53,8 @@ pub(crate) struct Migration {
     database: u8,
     is_copy: bool,
     replaces: bool,
-    /// The number of its registration, unless the feature version in force has none.
-    number: Option<u64>,
+    /// The number of its registration.
+    number: u64,
     /// No later than the slot in which the keys are read.
     slot: u64,
     /// Bytes of the commands for the target.
@@ -91,14 +91,14 @@ impl Migration {
             database,
             is_copy,
             replaces,
-            number: store.has(Feature::Watches).then(|| turn.front.jobs.next_number()),
+            number: turn.front.jobs.next_number(),
             slot: store.next_slot(),
             sent: 0,
             error: None,
         };
-        match migration.watched().1.filter(|_| !is_copy) {
-            Some(content) => migration.task = Some(Task::Watch(content)),
-            None => migration.read(),
+        match is_copy {
+            true => migration.read(),
+            false => migration.task = Some(Task::Watch(migration.watched().1)),
         }
         migration
     }
@@ -153,7 +153,7 @@ impl Migration {
         if self.is_copy || self.keys.is_empty() {
             return self.end(None);
         }
-        let mut streams = self.transaction();
+        let mut streams = Transaction::of_migration();
         for key in self.keys.iter().filter(|key| key.seal.is_some()) {
             streams.push_on_key(self.database, "DUMP", &key.name);
         }
@@ -170,7 +170,7 @@ impl Migration {
     }
 
     fn read(&mut self) {
-        let mut transaction = self.transaction();
+        let mut transaction = Transaction::of_migration();
         for key in &self.keys {
             for name in ["TYPE", "PTTL", "DUMP"] {
                 transaction.push_on_key(self.database, name, &key.name);
@@ -221,22 +221,13 @@ impl Migration {
         self.task = Some(Task::Reply(reply.into_bytes()));
     }
 
-    /// A transaction that watches the keys, and the directive that registers them if there is one.
-    fn watched(&self) -> (Transaction, Option<Vec<u8>>) {
+    /// A transaction that watches the keys, and the directive that registers them.
+    fn watched(&self) -> (Transaction, Vec<u8>) {
         let (mut transaction, names) =
-            (self.transaction(), self.keys.iter().map(|it| &it.name[..]));
-        let Some(number) = self.number else {
-            names.for_each(|name| transaction.watch(self.database, name, self.slot));
-            return (transaction, None);
-        };
-        let ticket = (Transaction::MIGRATIONS, number);
+            (Transaction::of_migration(), self.keys.iter().map(|it| &it.name[..]));
+        let ticket = (Transaction::MIGRATIONS, self.number);
         let content = transaction.register(ticket, self.database, names, self.slot);
-        (transaction, Some(content))
-    }
-
-    /// The feature version without registrations has no users either.
-    fn transaction(&self) -> Transaction {
-        self.number.map_or_else(Transaction::default, |_| Transaction::of_migration())
+        (transaction, content)
     }
 }
 

@@ -25,7 +25,7 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> Step {
-        let entry = self.in_flight.entry(Demand::of(spec, request, &turn.shared.store), turn);
+        let entry = self.in_flight.entry(Demand::of(spec, request), turn);
         let start =
             if spec.is_subscription() { Start::Subscription(&entry) } else { Start::Log(&entry) };
         if !self.may_start(start, turn) && !self.may_try((spec, request), &entry, turn) {

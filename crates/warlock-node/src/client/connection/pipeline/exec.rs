@@ -28,11 +28,10 @@ use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 
 impl Pipeline {
-    /// Prepares for the outcome of a transaction that is about to be submitted. Returns whether it
-    /// has connection commands.
-    pub(super) fn expect_execution(&mut self, agenda: Agenda, turn: &mut Turn) -> bool {
+    /// Prepares for the outcome of a transaction that is about to be submitted.
+    pub(super) fn expect_execution(&mut self, agenda: Agenda, turn: &mut Turn) {
         if agenda.is_empty() {
-            return false;
+            return;
         }
         if agenda.binds() {
             self.sender().bind(Pending::Subscription, turn);
@@ -42,7 +41,6 @@ impl Pipeline {
             self.state.login.begin_act(agenda.shares().any(|share| share == ends));
         }
         self.ongoing.begin(Ongoing::Transaction(Box::new(Execution::new(agenda))));
-        true
     }
 
     pub(crate) fn on_glimpsed(&mut self, glimpses: &[Arc<Glimpse>]) {
@@ -104,7 +102,7 @@ impl Pipeline {
     /// Runs a connection command, or begins to. Returns false if it has to be tried again.
     fn run_queued(&mut self, queued: &Queued, turn: &mut Turn) -> bool {
         self.follow_users(turn);
-        let glimpse = self.ongoing.execution().expect(EXECUTING).glimpse(queued.share);
+        let glimpse = self.ongoing.execution().expect(EXECUTING).glimpse();
         let start = self.output.buffer().len();
         let selected = mem::replace(&mut self.state.database, queued.database);
         let subscribed = self.state.subscriptions;
@@ -134,7 +132,7 @@ impl Pipeline {
         }
         // The reply of a command that waits is empty so far.
         self.take_element(start, turn);
-        self.ongoing.execution().expect(EXECUTING).note_run(queued.share, step == Step::Last);
+        self.ongoing.execution().expect(EXECUTING).note_run(step == Step::Last);
         if self.state.is_monitor {
             // It may have logged in as another user.
             self.with_pushes(|it| it.enforce_login(turn));

@@ -91,7 +91,6 @@ impl Pipeline {
                 let how = if is_error { Directive::Unblock(&id) } else { Directive::TimeOut(&id) };
                 self.sender().direct(spec, how, turn);
             }
-            Next::Configure(new) => self.sender().direct(spec, Directive::Configure(&new), turn),
             Next::Act(act) => self.sender().submit_act(spec, &act, turn),
             Next::Record(act) => record(&act, turn),
             Next::Reveal { act, reply } => {
@@ -100,8 +99,8 @@ impl Pipeline {
             }
             Next::Watch(keys) => self.sender().direct(spec, Directive::Watch(&keys), turn),
             Next::Execute { transaction, agenda, demand } => {
-                let has_agenda = self.expect_execution(agenda, turn);
-                self.sender().submit_transaction(spec, &transaction, demand, has_agenda, turn);
+                self.expect_execution(agenda, turn);
+                self.sender().submit_transaction(spec, &transaction, demand, turn);
             }
             Next::AwaitReplicas { replicas, deadline, reply } => {
                 turn.batcher.ask(|worker| WorkerRequest::Wait {

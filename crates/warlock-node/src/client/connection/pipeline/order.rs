@@ -5,7 +5,7 @@
 
 use warlock_paxos::mutant;
 use warlock_resp::Request;
-use warlock_store::{Bond, CommandSpec, Feature};
+use warlock_store::{Bond, CommandSpec};
 
 use super::Pipeline;
 use crate::client::connection::queues::in_flight::Entry;
@@ -104,7 +104,6 @@ impl Pipeline {
         self.subscriptions.may_block()
             && self.tentative.has_room()
             && spec.bond(&request) == Some(Bond::Waits)
-            && turn.shared.store.has(Feature::Postponement)
             && !entry.has_parts
             && turn.batcher.ends_with(self.state.id)
             && self.may_follow(entry, turn)

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use warlock_paxos::{Instant, Span};
-use warlock_store::{Class, CommandSpec, Feature};
+use warlock_store::{Class, CommandSpec};
 
 use crate::client::limits::{
     BUFFER_RETAINED, HEAVY_PATIENCE, LATE_ANSWER, QUEUED_REPLIES_MAX, WHOLE_COMMAND_MAX,
@@ -154,9 +154,7 @@ impl InFlight {
         let (limits, shared) = (&turn.front.limits, &turn.shared);
         let whole = || turn.batcher.window.whole_length(limits.whole_command_time, &shared.pace);
         let has_parts = demand.length >= limits.long_command
-            && (self.is_long
-                || demand.length > whole().min(WHOLE_COMMAND_MAX)
-                || !shared.store.has(Feature::LargeBatches));
+            && (self.is_long || demand.length > whole().min(WHOLE_COMMAND_MAX));
         Entry { demand, has_parts }
     }
 

@@ -76,7 +76,7 @@ fn denials_are_grouped_counted_and_kept_without_their_values() {
     };
     let undelivered = Undelivered::default();
     let events = Events::new(vec![refusal(0, 2), refusal(1, 3), refusal(0, 1)], &undelivered);
-    let replies = Replies::new(Vec::new(), Vec::new(), &undelivered);
+    let replies = Replies::new(Vec::new(), Vec::new());
     desk.answer(Answer::Replies(replies.among(Some(Arc::new(events)), Vec::new())));
     let expected = [
         ":2 channel lua news bob",

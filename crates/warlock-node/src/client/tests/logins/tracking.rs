@@ -30,7 +30,7 @@ impl Desk {
         self.applier.end_batch();
         let undelivered = Undelivered::default();
         let events = Some(Arc::new(Events::new(self.applier.take_events(), &undelivered)));
-        let replies = Replies::new(Vec::new(), Vec::new(), &undelivered);
+        let replies = Replies::new(Vec::new(), Vec::new());
         self.answer(Answer::Replies(replies.among(events, Vec::new())));
         self.replies()
     }
