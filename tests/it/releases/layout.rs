@@ -1,52 +1,55 @@
 //! A released layout never changes under its version number.
 //!
-//! The current program opens a directory of release beb6d3f at feature version 1, and writes the
-//! recorded state once more under other names. The bytes must be those that the release wrote.
-//! The readers here know only version 1 and share no code with the program.
+//! The last release has written every kind of state into a recorded directory. The current program
+//! does the same, held at the feature version of that release, and must write the same bytes. The
+//! readers here share no code with the program.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use warlock_tests::releases::{MANUAL_UPGRADE, Release, data, state};
-use warlock_tests::{Programs, done};
+use warlock_tests::Programs;
+use warlock_tests::releases::{MANUAL_UPGRADE, Release, data, layout};
 
 use crate::operations::upgrade::crc32c;
 
-/// The recorded part of the state, and a name of the same length for writing it again.
-const RECORDED: &str = "log";
-const REWRITTEN: &str = "loq";
-/// Keys whose values contain a time, a session or a random choice. Only their lengths count.
-const VARYING: [&str; 4] = [":hash", ":stream", ":empty", ":popped"];
-/// Commands whose log entries are compared.
-const LOGGED: [&str; 4] = [":bits", ":integers", ":places", ":permits"];
-/// The tables from this one on hold locks, sessions, scripts and clients.
+/// The feature version of the last release.
+const VERSION: usize = 5;
+/// Keys whose values contain a time, a slot, an ID or a random choice. Only their lengths count.
+const VARYING: [&str; 11] = [
+    ":hash",
+    ":stream",
+    ":empty",
+    ":popped",
+    "feed",
+    ":aging",
+    ":etcd:lease",
+    ":etcd:addressed",
+    ":object:client",
+    ":object:set",
+    ":object:large",
+];
+/// A string in which the recorder keeps a digest as text, so that even its length varies.
+const POSITION: &str = "part:object:position";
+/// Keys of the commands whose log entries are compared.
+const LOGGED: [&str; 5] =
+    ["part:bits", "part:integers", "part:places", "part:permits", "part:of-user"];
+/// The first table of hidden records. Those of later tables, for clients and locks, all vary.
 const FIRST_HIDDEN_TABLE: u8 = 16;
+/// The first bytes of the keys that vary in that table: for etcd, ended lock requests, feeds, the
+/// audit trail and shared objects.
+const VARYING_KINDS: &[u8] = b"EeFao";
 
 #[test]
-fn version_1_files_are_written_as_the_release_wrote_them() {
-    let release = Release::at("beb6d3f");
-    let mut cluster = data::cluster(&release, "memory").nodes(1).prepare();
+fn files_are_written_as_the_last_release_wrote_them() {
+    let release = Release::last();
+    let (cluster, current) = layout::write(&release, &Programs::current(), MANUAL_UPGRADE);
     let released = cluster.directory().join("released");
-    let released_backup = data::unpack(&release, "memory", &released);
-    data::unpack(&release, "memory", data::home(cluster.node(1)));
-    cluster.node_mut(1).install(&Programs::current(), MANUAL_UPGRADE);
-    cluster.node_mut(1).start();
-    cluster.await_ready();
-    let node = cluster.node(1);
-    // All functions share one record, which must keep its length.
-    node.connect().ok(&["FUNCTION", "DELETE", RECORDED]);
-    let kinds = state::Kinds::of(&release, "memory");
-    state::fill(node, REWRITTEN, kinds);
-    let _attached = state::attach_clients(node, REWRITTEN);
-    // Reading the state stores a script, as it did in the release.
-    let _contents = state::contents(node, &[REWRITTEN], kinds);
+    data::unpack(&release, layout::WRITTEN, &released);
 
-    compare_blocks(&released.join("data"), &node.data);
-    compare_logs(&released.join("data"), &node.data);
-    let backup = cluster.directory().join("rewritten");
-    done(node, &["backup", &backup.to_string_lossy()]);
-    compare_snapshots(&read(&released_backup), &read(&backup));
+    compare_blocks(&released.join("data"), &current.join("data"));
+    compare_logs(&released.join("data"), &current.join("data"));
+    compare_snapshots(&read(&released.join("backup")), &read(&current.join("backup")));
 }
 
 fn compare_blocks(released: &Path, current: &Path) {
@@ -61,26 +64,65 @@ fn compare_blocks(released: &Path, current: &Path) {
 }
 
 fn compare_logs(released: &Path, current: &Path) {
-    let [released, current] = [released, current].map(batches);
-    // A batch has 54 bytes before its proposals, and a proposal 30 before its entries.
-    let entries = |batches: &[Vec<u8>], key: String| {
-        let batch = batches.iter().find(|batch| find(batch, key.as_bytes()).is_some());
-        let batch = batch.unwrap_or_else(|| panic!("no batch mentions {key}"));
-        assert_eq!(number(batch, 46, 4), 1, "the feature version of a batch");
-        let mut rest = &batch[54..];
-        loop {
-            let (proposal, behind) = rest.split_at(30 + number(rest, 26, 4));
-            if find(proposal, key.as_bytes()).is_some() {
-                return normalized(&proposal[30..]);
+    let [released, current] = [released, current].map(|directory| {
+        let mut entries = Vec::new();
+        for batch in batches(directory) {
+            assert!(number(&batch, 46, 4) <= VERSION, "the feature version of a batch");
+            // A batch has 54 bytes before its proposals, and a proposal 30 before its entries.
+            let mut proposals = &batch[54..];
+            while !proposals.is_empty() {
+                let (mut proposal, rest) = proposals[30..].split_at(number(proposals, 26, 4));
+                while !proposal.is_empty() {
+                    entries.push(take_entry(&mut proposal));
+                }
+                proposals = rest;
             }
-            rest = behind;
         }
-    };
+        entries
+    });
     for key in LOGGED {
-        let expected = entries(&released, format!("{RECORDED}{key}"));
-        let found = entries(&current, format!("{REWRITTEN}{key}"));
-        assert!(find(&found, &expected).is_some(), "{key}: {found:?}, not {expected:?}");
+        let [expected, found] = [&released, &current].map(|entries| {
+            Vec::from_iter(entries.iter().filter(|entry| contains(entry, key.as_bytes())))
+        });
+        assert!(!expected.is_empty(), "no entry mentions {key}");
+        assert_eq!(found, expected, "the entries with {key}");
     }
+}
+
+/// The first entry of a proposal, with zeros for its arrival time and its connection.
+fn take_entry(bytes: &mut &[u8]) -> Vec<u8> {
+    let mut varying = Vec::new();
+    let mut at = 0;
+    if matches!(bytes[0], 29 | 61) {
+        // The first byte says whether the time is a guess.
+        varying.push(0..17);
+        at = 17;
+    }
+    let flags = bytes[at];
+    at += 1;
+    if flags & 0x40 != 0 {
+        let _user = short_number(bytes, &mut at);
+    }
+    if flags & 0x80 != 0 {
+        varying.push(at..at + 8);
+        at += 8;
+    }
+    for _ in 0..short_number(bytes, &mut at) {
+        let length = short_number(bytes, &mut at);
+        at += length;
+    }
+    let mut entry = bytes[..at].to_vec();
+    varying.into_iter().for_each(|range| entry[range].fill(0));
+    *bytes = &bytes[at..];
+    entry
+}
+
+/// Reads a number with 7 bits in each byte, the lowest first.
+fn short_number(bytes: &[u8], at: &mut usize) -> usize {
+    let length = 1 + bytes[*at..].iter().take_while(|byte| **byte >> 7 == 1).count();
+    let digits = bytes[*at..][..length].iter().rev();
+    *at += length;
+    digits.fold(0, |number, byte| number << 7 | usize::from(byte & 0x7f))
 }
 
 /// The batches in all log segments of a directory.
@@ -119,6 +161,7 @@ fn compare_snapshots(released: &[u8], current: &[u8]) {
     for range in [0..8, 12..16, 44..48, 86..end] {
         assert_eq!(current[range.clone()], released[range.clone()], "header bytes {range:?}");
     }
+    assert_eq!(number(current, 44, 4), VERSION, "the feature version of the snapshot");
     assert_checksum(&current[..end], "a snapshot header");
     assert!(current[current.len() - 32..].starts_with(b"WLKsnend"));
     let [released, current] = [released, current].map(|file| chunks(&file[end..]));
@@ -128,10 +171,11 @@ fn compare_snapshots(released: &[u8], current: &[u8]) {
     assert_eq!(current[0][43..55], released[0][43..55], "the hash seed and the number of shards");
     assert!(current.iter().all(|chunk| b"HDE".contains(&chunk[0])), "the kinds of chunk");
 
-    let (expected, found) = (items(&released, RECORDED), items(&current, REWRITTEN));
+    let [expected, found] = [released, current].map(|chunks| items(&chunks));
     assert!(expected.len() > 30, "{expected:#?}");
-    let differences: Vec<_> = expected.symmetric_difference(&found).collect();
-    assert!(differences.is_empty(), "these items differ: {differences:#?}");
+    let missing = Vec::from_iter(expected.iter().filter(|item| !found.contains(item)));
+    let extra = Vec::from_iter(found.iter().filter(|item| !expected.contains(item)));
+    assert!(found == expected, "items are missing: {missing:#?}, or unexpected: {extra:#?}");
 }
 
 fn chunks(mut bytes: &[u8]) -> Vec<&[u8]> {
@@ -144,8 +188,8 @@ fn chunks(mut bytes: &[u8]) -> Vec<&[u8]> {
     chunks
 }
 
-/// Describes each item of a snapshot that mentions `part`.
-fn items(chunks: &[&[u8]], part: &str) -> BTreeSet<String> {
+/// Describes each item of a snapshot.
+fn items(chunks: &[&[u8]]) -> Vec<String> {
     let mut heads = Vec::new();
     let mut trees: BTreeMap<(usize, u8), Vec<u8>> = BTreeMap::new();
     for mut records in chunks.iter().filter_map(|chunk| chunk.strip_prefix(b"D")) {
@@ -162,12 +206,14 @@ fn items(chunks: &[&[u8]], part: &str) -> BTreeSet<String> {
             records = rest;
         }
     }
-    let mentioned = heads.into_iter().filter(|(_, item, _)| find(item, part.as_bytes()).is_some());
     let with_elements = |(table, item, large): (u8, &[u8], Option<usize>)| {
         let own = trees.iter().filter(|((number, _), _)| Some(*number) == large);
         describe(table, item, own.flat_map(|((_, tree), it)| [&[*tree][..], it].concat()).collect())
     };
-    mentioned.map(with_elements).collect()
+    let mut items = Vec::from_iter(heads.into_iter().map(with_elements));
+    items.retain(|item| !item.contains(POSITION));
+    items.sort();
+    items
 }
 
 /// An item is its value, its key, a deadline if bit 7 is set, the length of its key, and flags.
@@ -178,28 +224,16 @@ fn describe(table: u8, item: &[u8], elements: Vec<u8>) -> String {
     let (value, key) = content.split_at(content.len() - usize::from(key_length));
     let lengths =
         format!("flags {flags:#x}, lengths {key_length} {} {}", value.len(), elements.len());
-    if key == b"SCRIPTS" {
-        // It has the scripts of all parts, so it has grown.
-        return format!("table {table}, scripts, flags {flags:#x}");
-    }
-    if table >= FIRST_HIDDEN_TABLE {
-        return format!("table {table}, kind {}, {lengths}", key[0]);
-    }
-    let key = String::from_utf8_lossy(key).replace(REWRITTEN, RECORDED);
+    let (name, is_varying) = if table >= FIRST_HIDDEN_TABLE {
+        let is_varying = table > FIRST_HIDDEN_TABLE || VARYING_KINDS.contains(&key[0]);
+        (format!("kind {}", key[..1].escape_ascii()), is_varying)
+    } else {
+        (key.escape_ascii().to_string(), VARYING.iter().any(|end| key.ends_with(end.as_bytes())))
+    };
     // Only a deadline that is a date, with its highest bit set, is the same each time.
     let date = if deadline.last().is_some_and(|byte| byte >> 7 == 1) { deadline } else { &[] };
-    let is_varying = VARYING.iter().any(|name| key.ends_with(name));
-    let bytes = if is_varying { Vec::new() } else { [value.to_vec(), elements].concat() };
-    format!("{key}, {lengths}, date {date:?}, checksum {:#x}", crc32c(&bytes))
-}
-
-/// The bytes with the name of the recorded part in place of the rewritten one.
-fn normalized(bytes: &[u8]) -> Vec<u8> {
-    let mut bytes = bytes.to_vec();
-    while let Some(at) = find(&bytes, REWRITTEN.as_bytes()) {
-        bytes[at..][..RECORDED.len()].copy_from_slice(RECORDED.as_bytes());
-    }
-    bytes
+    let bytes = if is_varying { Vec::new() } else { [content.to_vec(), elements].concat() };
+    format!("table {table}, {name}, {lengths}, date {date:?}, checksum {:#x}", crc32c(&bytes))
 }
 
 /// A block has its checksum in bytes 8 to 12.
@@ -213,8 +247,8 @@ fn number(bytes: &[u8], at: usize, length: usize) -> usize {
     bytes[at..][..length].iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte))
 }
 
-fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
-    bytes.windows(part.len()).position(|window| window == part)
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|window| window == part)
 }
 
 fn read(path: &Path) -> Vec<u8> {

@@ -3,7 +3,7 @@
 use std::env;
 use std::process::ExitCode;
 
-use warlock_tests::releases::{Release, crash, data};
+use warlock_tests::releases::{Release, crash, data, layout};
 
 const USAGE: &str = "\
 usage: warlock-releases ACTION COMMIT
@@ -15,6 +15,7 @@ usage: warlock-releases ACTION COMMIT
   record-rust         write rust.list
   record-enrolment    write enrolment.list and data/enrolment.tar.gz; needs root
   record-data         write data directories, backups and their contents to data/
+  record-layout       write the files that releases::layout compares to data/
   record-crash        write three directories of a cluster killed under load to data/; needs root";
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "this program reports to people")]
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
         ["record-enrolment", commit] => Release::at(commit).record_enrolment(),
         ["record-data", commit] => data::record(&Release::at(commit)),
         ["record-crash", commit] => crash::record(&Release::at(commit)),
+        ["record-layout", commit] => layout::record(&Release::at(commit)),
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(2);

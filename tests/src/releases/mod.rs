@@ -11,6 +11,7 @@ pub mod enrolment;
 pub mod etcd;
 pub mod flush;
 pub mod http;
+pub mod layout;
 mod log_end;
 mod manual;
 pub mod names;
