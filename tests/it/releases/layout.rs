@@ -67,7 +67,7 @@ fn compare_logs(released: &Path, current: &Path) {
     let [released, current] = [released, current].map(|directory| {
         let mut entries = Vec::new();
         for batch in batches(directory) {
-            assert!(number(&batch, 46, 4) <= VERSION, "the feature version of a batch");
+            assert_eq!(number(&batch, 46, 4), VERSION, "the feature version of a batch");
             // A batch has 54 bytes before its proposals, and a proposal 30 before its entries.
             let mut proposals = &batch[54..];
             while !proposals.is_empty() {
