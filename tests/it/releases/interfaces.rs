@@ -23,6 +23,11 @@ fn assert_nothing_lost(lost: &[String]) {
 fn every_released_name_exists() {
     let mut wanted = released("names.list");
     let current = names::current(&wanted);
+    let exceptions = names::exceptions();
+    let lost = names::lost(&wanted, &current);
+    let needless = Vec::from_iter(exceptions.iter().filter(|name| !lost.contains(name)));
+    assert!(needless.is_empty(), "delete these from exceptions.list: {needless:?}");
+    wanted.retain(|name| !exceptions.contains(name));
     assert_nothing_lost(&names::lost(&wanted, &current));
 
     let invented = ["command nosuch", "metric warlock_nosuch", "config nosuch"].map(str::to_owned);

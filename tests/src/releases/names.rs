@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-use super::{command_line, server, sources};
+use super::{command_line, read_list, records, server, sources};
 use crate::Programs;
 use crate::programs::root;
 
@@ -37,6 +37,19 @@ pub fn current(wanted: &[String]) -> BTreeSet<String> {
 pub fn lost(released: &[String], current: &BTreeSet<String>) -> Vec<String> {
     let is_kept = |name: &String| current.contains(name) || has_wider_arity(name, current);
     released.iter().filter(|name| !is_kept(name)).cloned().collect()
+}
+
+/// The names that `exceptions.list` declares as removed on purpose.
+///
+/// # Panics
+/// If one has no reason.
+#[must_use]
+pub fn exceptions() -> Vec<String> {
+    let name = |line: String| match line.split_once(" | ") {
+        Some((name, _reason)) => name.to_owned(),
+        None => panic!("exceptions.list: write `NAME | REASON`, not `{line}`"),
+    };
+    read_list(&records().join("exceptions.list")).into_iter().map(name).collect()
 }
 
 /// Whether `name` is an arity, and the command accepts more numbers of words now. A negative arity
