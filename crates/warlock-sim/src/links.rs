@@ -158,15 +158,9 @@ impl Mesh {
     /// A cluster that starts with these links.
     #[must_use]
     pub fn new(links: Links, seed: u64) -> Self {
-        Self::of_version(links, seed, FeatureVersion::FIRST)
-    }
-
-    /// The same with programs that support this feature version.
-    #[must_use]
-    pub fn of_version(links: Links, seed: u64, version: FeatureVersion) -> Self {
         let voters: Vec<NodeId> = links.nodes().map(NodeId::new).collect();
         let membership = Membership::new(View::new(1), voters.iter().copied());
-        let nodes = voters.iter().map(|&id| start(id, &membership, seed, version)).collect();
+        let nodes = voters.iter().map(|&id| start(id, &membership, seed)).collect();
         let mut mesh = Self {
             nodes,
             links,
@@ -376,7 +370,7 @@ impl Mesh {
     }
 }
 
-fn start(id: NodeId, membership: &Membership, seed: u64, version: FeatureVersion) -> Node {
+fn start(id: NodeId, membership: &Membership, seed: u64) -> Node {
     let (timing, now) = (Timing::DEFAULT, Instant::from_nanos(0));
     let acceptor = AcceptorState {
         ballot: Ballot::ZERO,
@@ -395,7 +389,7 @@ fn start(id: NodeId, membership: &Membership, seed: u64, version: FeatureVersion
         log_time: LogTime::ZERO,
         noted: None,
         seed: seed * 100 + u64::from(id.number()),
-        feature_version: version,
+        feature_version: FeatureVersion::FIRST,
         state_lost: false,
     };
     let replica = ReplicaState {

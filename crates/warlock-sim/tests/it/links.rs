@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use warlock_paxos::{FeatureVersion, Span};
+use warlock_paxos::Span;
 use warlock_sim::links::{Links, Mesh, Reply, election_timeout};
 use warlock_support::seeds::size;
 
@@ -220,8 +220,8 @@ fn who_has_a_round_trip_to_nobody_sees_no_master() {
 }
 
 /// Three nodes with 80 ms of round trip between them; n1 leads.
-fn far_apart(version: u32) -> Mesh {
-    let mut mesh = Mesh::of_version(Links::all(3), 1, FeatureVersion::new(version));
+fn far_apart() -> Mesh {
+    let mut mesh = Mesh::new(Links::all(3), 1);
     mesh.elect(1);
     mesh.set_apart(Span::from_millis(40));
     mesh.run(Span::from_millis(1500));
@@ -230,7 +230,7 @@ fn far_apart(version: u32) -> Mesh {
 
 #[test]
 fn steady_writes_far_apart_wait_an_eighth_of_a_round_for_a_slot_at_most() {
-    let (mut mesh, mut writes) = (far_apart(2), Vec::new());
+    let (mut mesh, mut writes) = (far_apart(), Vec::new());
     for _ in 0..2000 {
         writes.push((mesh.time(), mesh.write(1, election_timeout())));
         mesh.run(Span::from_millis(1));
@@ -244,10 +244,10 @@ fn steady_writes_far_apart_wait_an_eighth_of_a_round_for_a_slot_at_most() {
 }
 
 /// The percentage of links of 400 Mbit/s that a node uses with 12 MB in flight.
-fn share_of_fast_links(version: u32, writer: u16) -> u64 {
+fn share_of_fast_links(writer: u16) -> u64 {
     const RATE: u64 = 50_000_000;
     const LENGTH: usize = 100_000;
-    let (mut mesh, mut tickets, mut done) = (far_apart(version), VecDeque::new(), 0);
+    let (mut mesh, mut tickets, mut done) = (far_apart(), VecDeque::new(), 0);
     mesh.slow_down(RATE);
     for step in 0..1000 {
         while tickets.len() < 120 {
@@ -263,9 +263,9 @@ fn share_of_fast_links(version: u32, writer: u16) -> u64 {
 }
 
 #[test]
-fn batches_far_apart_grow_to_fill_the_links_unless_a_member_is_old() {
+fn batches_far_apart_grow_to_fill_the_links() {
     for writer in [1, 2] {
-        let [old, new] = [1, 2].map(|version| share_of_fast_links(version, writer));
-        assert!(old < 50 && new >= 90, "through n{writer}: {old} % and {new} %");
+        let share = share_of_fast_links(writer);
+        assert!(share >= 90, "through n{writer}: {share} %");
     }
 }
