@@ -26,7 +26,7 @@ use warlock_store::conformance::{Draw, state_kinds, state_kinds_in};
 use warlock_store::limits::{ENDING_KEPT_MS, SHARDS};
 use warlock_support::needs;
 use warlock_support::seeds::{number, seeds};
-use warlock_tests::{eventually, text};
+use warlock_tests::eventually;
 use warlock_wal::{FsFile, SnapshotReader};
 
 use self::bystanders::{BUSY_DB, Listeners, await_expiry, while_writing, write_expiring};
@@ -180,14 +180,7 @@ impl Lifecycle {
             let first = dump(&nodes[0]);
             nodes[1..].iter().try_for_each(|node| first.compare(&dump(node), self.tolerance()))
         });
-        // With this setting, each question for a digest advances the log.
-        let mut node = Connection::new(nodes[0].1);
-        let is_clock_free = text(&node.call("CONFIG GET clock-free-reads")).contains("yes");
-        node.call("CONFIG SET clock-free-reads no");
         self.deployment.cluster.await_agreement();
-        if is_clock_free {
-            node.call("CONFIG SET clock-free-reads yes");
-        }
     }
 
     fn dump(&self, address: SocketAddr) -> Dump {

@@ -1,7 +1,7 @@
 //! Runs the examples of the manual, as they stand on its pages.
 //!
 //! Other tests run the rest: `tests/libraries/recipes.py` the recipes, `scripts/stages/pods.sh` the
-//! Kubernetes manifest, and `scripts/test-full install package` the installation.
+//! Kubernetes manifest, and `scripts/test-full readme package` the installation.
 
 mod compatibility;
 mod curl;

@@ -85,9 +85,10 @@ impl Suite {
             ("`GET`, 16 in flight", load(16, 100)),
         ] {
             let (mut clock_free, leased) = (self.fresh()?, self.fresh()?);
-            let mut client =
-                Client::connect(clock_free.nodes()[0].client, Duration::from_secs(10))?;
-            client.request(&[b"CONFIG", b"SET", b"clock-free-reads", b"yes"])?;
+            for (system, value) in [(clock_free.nodes(), "yes"), (leased.nodes(), "no")] {
+                let mut client = Client::connect(system[0].client, Duration::from_secs(10))?;
+                client.request(&[b"CONFIG", b"SET", b"clock-free-reads", value.as_bytes()])?;
+            }
             self.contest(Case::ClockFreeReads, name, workload, &mut clock_free, &leased)?;
         }
         Ok(())

@@ -89,7 +89,7 @@ fn turn() -> Turn {
         ballot: String::new(),
         at: Instant::from_nanos(0),
     };
-    let shared = Arc::new(Shared::new(filled(), status));
+    let shared = Arc::new(Shared { can_clock_stop: false, ..Shared::new(filled(), status) });
     shared.recovered.store(true, std::sync::atomic::Ordering::Relaxed);
     shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
     let identity = Identity {

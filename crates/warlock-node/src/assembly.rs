@@ -19,6 +19,7 @@ use warlock_paxos::{
     Acceptor, Ballot, Boot, FeatureVersion, Instant, Leader, Message, NodeId, NodeState, Notice,
     PValue, Record, Replica, Slot, SnapshotChunk, Timing,
 };
+use warlock_store::{FEATURE_FLOOR, Feature};
 
 use crate::api::notes::Note;
 use crate::api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
@@ -91,13 +92,18 @@ pub fn assemble(
     let (applied, log_bytes) = (states.leader.applied, states.log_bytes);
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
     let mut leader = Leader::new(node, membership.clone(), timing, states.leader, now);
-    leader.set_feature_floor(FeatureVersion::new(warlock_store::FEATURE_FLOOR));
+    leader.set_feature_floor(FeatureVersion::new(FEATURE_FLOOR));
+    if shared.store.has(Feature::CountedOutages) {
+        leader.count_unconfirmed_outages();
+    }
     if options.support.is_manual {
         leader.upgrade_manually();
     }
     let mut replica = Replica::new(node, timing, states.replica);
+    replica.handle_entered(membership.clone(), &mut Vec::new());
     replica.note_log_start(options.log_start);
-    let host = Host::new(options, shared, machine, applied, log_bytes);
+    let mut host = Host::new(options, shared, machine, applied, log_bytes);
+    host.after_gap = states.after_gap;
     (host, NodeState { acceptor, leader, replica })
 }
 

@@ -53,6 +53,7 @@ pub use api::shared::{
 };
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use apply::runner::outdated;
+pub use cluster::after_gap::AfterGap;
 pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement, Terms};
 pub use cluster::disaster::{Survivor, lineage_after, restore};
 pub use cluster::dropped::{Dropped, Excerpt};

@@ -60,11 +60,11 @@ pub use role::{
     Scout, Tell, addressee, route_message,
 };
 pub use wire::{
-    Ack, Batch, Boot, BootReport, Boots, Claim, Decision, Declined, DecodeError, Durable,
-    FeatureVersion, HandOver, Heartbeat, Holder, Holding, Horizon, InForce, Learn, Learned,
-    LeaseLengths, MESSAGE_VERSION, MESSAGE_VERSION_MIN, MalformedBatch, Memory, Message, Met,
-    MetMember, Named, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
-    ReadIndexed, ReadLease, Reconfiguration, Record, Release, Remind, Reminded, Shortage,
-    SnapshotChunk, SnapshotFetch, Stamp, Standing, decode, decode_membership, encode,
-    encode_around, encode_membership,
+    Ack, Batch, Boot, BootReport, Boots, Claim, Confirm, Confirmed, Decision, Declined,
+    DecodeError, Durable, FeatureVersion, HandOver, Heartbeat, Holder, Holding, Horizon, InForce,
+    Learn, Learned, LeaseLengths, MESSAGE_VERSION, MESSAGE_VERSION_MIN, MalformedBatch, Memory,
+    Message, Met, MetMember, Named, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Poll, Polled,
+    Proposal, Propose, ReadIndex, ReadIndexed, ReadLease, Reconfiguration, Record, Release, Remind,
+    Reminded, Shortage, SnapshotChunk, SnapshotFetch, Stamp, Standing, decode, decode_membership,
+    encode, encode_around, encode_membership,
 };

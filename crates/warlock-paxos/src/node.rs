@@ -91,7 +91,11 @@ impl Node {
             effects: Vec::new(),
             applying: None,
         };
-        node.with_replica(|replica, out| replica.start(now, Vec::new(), out));
+        let membership = node.acceptor.membership().clone();
+        node.with_replica(|replica, out| {
+            replica.handle_entered(membership, out);
+            replica.start(now, Vec::new(), out);
+        });
         node
     }
 

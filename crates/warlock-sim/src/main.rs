@@ -57,7 +57,7 @@ struct RunArgs {
     /// Have clients of etcd keys in every run, and not in one of twelve.
     #[arg(long)]
     etcd: bool,
-    /// Set `clock-free-reads` in every run, and freeze masters together with their clocks.
+    /// Freeze masters together with their clocks, as a hypervisor does.
     #[arg(long)]
     stopped_clocks: bool,
     /// Threads, each with seeds of its own.

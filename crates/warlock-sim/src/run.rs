@@ -20,7 +20,7 @@ pub struct Options {
     pub read_leases: bool,
     /// The actors are clients of etcd keys; else that is drawn.
     pub etcd: bool,
-    /// An operator sets `clock-free-reads`, and masters are frozen with their clocks.
+    /// All machines are virtual, and masters are frozen with their clocks.
     pub stopped_clocks: bool,
     /// How many of the newest lines of the column log to keep; 0 keeps none, which is much faster
     /// and changes nothing else.

@@ -1,4 +1,4 @@
-//! Internal crate of Warlock, except for the backend contract ([`Backend`] and [`conformance`]).
+//! Internal crate of Warlock: its Rust interface may change in any release.
 //!
 //! The deterministic state machine behind the log. Every replica applies the same batches in the
 //! same order with one [`Applier`]; any number of [`Reader`]s read the state from other threads.
@@ -90,6 +90,7 @@ pub use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
 pub use warlock_keyspace::keyspace::quotas::{QuotaUse, shown_prefix};
 pub use warlock_keyspace::keyspace::refusals::{Addressee, Context, Refusal};
 pub use warlock_keyspace::keyspace::reserve::Scarcity;
+pub use warlock_keyspace::keyspace::settings::ClockFreeReads;
 pub use warlock_keyspace::keyspace::settings::Settings;
 pub use warlock_keyspace::keyspace::shared::holdings::{Holdings, SharedTable};
 pub use warlock_keyspace::keyspace::shared::memory_use::{FeedUse, MemoryUse};
@@ -101,9 +102,6 @@ pub use warlock_keyspace::snapshot::restore::{Audit, Contents, Restore};
 pub use warlock_keyspace::snapshot::stored::{EngineReader, StoredState};
 pub use warlock_keyspace::snapshot::write::{SnapshotStep, SnapshotStream};
 pub use warlock_keyspace::snapshot::write_back::{Sweep, WriteBack};
-
-/// The name of [`RedisBackend`] in the released backend contract.
-pub type Side = RedisBackend;
 
 /// Compiles the example of the backend contract.
 #[cfg(doctest)]

@@ -33,10 +33,10 @@ fn a_node_without_a_majority_ends_only_the_streams_that_need_a_leader() {
     assert!(executions <= u64::from(error != NO_LEADER), "{executions} after {error}");
 }
 
-/// The simulator stops clocks under the setting (L7).
+/// The simulator stops clocks (L7).
 #[test]
-fn clock_free_reads_wait_for_the_log_on_every_port() {
-    const READS: i64 = 20;
+fn clock_free_reads_are_confirmed_without_the_log_on_every_port() {
+    const READS: i32 = 20;
     let mut cluster = builder().with_gateway().start();
     let master = cluster.master();
     command(cluster.node(master), &format!("WARLOCK LOCAL-READS ADD {}", master % 3 + 1));
@@ -58,9 +58,12 @@ fn clock_free_reads_wait_for_the_log_on_every_port() {
             &mut || _ = node.gateway().get("/v1/keys/key").assert_status(200),
         ];
         for (port, read) in reads.into_iter().enumerate() {
-            let before = node.digest().unwrap().0;
+            let confirmed = || node.metric("warlock_reads_confirmed_total").unwrap();
+            let (slot, before) = (node.digest().unwrap().0, confirmed());
             (0..READS).for_each(|_| read());
-            assert!(node.digest().unwrap().0 >= before + READS, "port {port} of n{}", node.id);
+            assert!(confirmed() >= before + f64::from(READS), "port {port} of n{}", node.id);
+            let slots = node.digest().unwrap().0 - slot;
+            assert!(slots < READS.into(), "port {port} of n{}: {slots} slots", node.id);
         }
     }
     let mut client = cluster.node(master).connect();

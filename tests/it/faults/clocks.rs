@@ -70,6 +70,43 @@ fn one_wrong_wall_clock_costs_nothing_after_a_power_failure() {
     }
 }
 
+const fn acquire(owner: &str) -> [&str; 5] {
+    ["LOCK.ACQUIRE", "native", owner, "PX", "600000"]
+}
+
+#[test]
+fn an_outage_that_a_majority_has_measured_counts_against_keys_and_not_against_locks() {
+    needs!("redis-server", WallClock::library());
+    for backend in ["memory", "disk", "redis"] {
+        // The allocator of a backing Redis does not start under libfaketime.
+        let builder = Cluster::builder()
+            .set("backend.kind", &format!("{backend:?}"))
+            .set("backend.program", "\"env -u LD_PRELOAD redis-server\"");
+        let (mut cluster, clocks) = with_clocks(builder);
+        start(&mut cluster);
+        cluster.await_company();
+        let mut client = cluster.node(1).connect();
+        client.ok(&["SET", "lock", "me", "EX", "600"]);
+        client.ok(&["SET", "remembered", "me", "EX", "86400"]);
+        client.ok(&acquire("me"));
+        // All nodes have noted their clocks by then.
+        await_time_left(&mut client, 599_000);
+        cluster.nodes.iter_mut().for_each(warlock_tests::Node::pause);
+        cluster.nodes.iter_mut().for_each(warlock_tests::Node::kill);
+        clocks.iter().for_each(|clock| clock.set(7200));
+        for started in [&[1, 2][..], &[3]] {
+            started.iter().for_each(|id| cluster.node_mut(*id).start());
+            cluster.await_ready();
+            let mut client = cluster.node(started[0]).connect();
+            assert_eq!(client.text(&["GET", "lock"]), "nil", "{backend}");
+            let left: i64 = client.text(&["TTL", "remembered"]).parse().unwrap();
+            assert!((78_000..=79_200).contains(&left), "{backend}: {left} s");
+            assert_eq!(client.text(&acquire("thief")), "nil", "{backend}");
+        }
+        cluster.await_agreement();
+    }
+}
+
 #[test]
 fn a_lock_lasts_while_a_node_runs_whose_disk_hangs() {
     needs!(Root, "mkfs.ext4", WallClock::library());
@@ -78,7 +115,7 @@ fn a_lock_lasts_while_a_node_runs_whose_disk_hangs() {
     let (mut cluster, clocks) = with_clocks(builder);
     start(&mut cluster);
     let mut client = cluster.node(3).connect();
-    client.ok(&["SET", "lock", "me", "EX", "600"]);
+    client.ok(&acquire("me"));
     let _stalled = disk.stall();
     cluster.node(1).await_log("its disk does not confirm writes in time");
     for node in [1, 2] {
@@ -87,11 +124,11 @@ fn a_lock_lasts_while_a_node_runs_whose_disk_hangs() {
     }
     cluster.node_mut(1).start();
     cluster.node_mut(2).start();
-    let holder = eventually("two nodes serve", || {
+    let token = eventually("two nodes serve", || {
         let mut client = cluster.node(1).try_connect().map_err(|error| error.to_string())?;
-        client.fate(&["GET", "lock"]).done()
+        client.fate(&acquire("thief")).done()
     });
-    assert_eq!(text(&holder), "me");
+    assert_eq!(text(&token), "nil");
 }
 
 /// The outage is no longer than each clock says that counts from what it showed itself.
@@ -119,18 +156,21 @@ fn set_right_during_an_outage(wrong: usize) {
     eventually("two nodes serve", || cluster.node(2).known_master());
     let mut client = cluster.node(2).connect();
     client.ok(&["SET", "lock", "me", "EX", "600"]);
+    client.ok(&acquire("me"));
     await_time_left(&mut client, 599_000);
     [1, 2].iter().for_each(|id| cluster.node_mut(*id).kill());
     clocks.iter().for_each(|clock| clock.set(7200));
     start(&mut cluster);
     let mut client = cluster.node(3).connect();
-    assert_eq!(client.text(&["SET", "lock", "thief", "EX", "600", "NX"]), "nil");
+    assert_eq!(client.text(&acquire("thief")), "nil");
+    // A majority of clocks that jump ends keys early, as in Redis.
+    assert_eq!(client.text(&["GET", "lock"]), if wrong == 1 { "me" } else { "nil" });
     assert!(error(&mut client) > 7000, "the date follows the clocks");
 }
 
 /// One during maintenance, the others in a power failure.
 #[test]
-fn clocks_that_are_set_one_after_the_other_end_nothing() {
+fn clocks_that_are_set_one_after_the_other_end_no_lock() {
     needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     start(&mut cluster);
@@ -138,29 +178,28 @@ fn clocks_that_are_set_one_after_the_other_end_nothing() {
     clocks[2].set(7200);
     let mut client = cluster.node(2).connect();
     client.ok(&["SET", "lock", "me", "EX", "600"]);
+    client.ok(&acquire("me"));
     await_time_left(&mut client, 597_000);
     [1, 2].iter().for_each(|id| cluster.node_mut(*id).kill());
     clocks.iter().for_each(|clock| clock.set(7200));
     start(&mut cluster);
-    let mut client = cluster.node(3).connect();
-    assert_eq!(client.text(&["SET", "lock", "thief", "EX", "600", "NX"]), "nil");
+    assert_eq!(cluster.node(3).connect().text(&acquire("thief")), "nil");
 }
 
 /// As at a boot, where programs start before the clock is synchronised.
 #[test]
-fn clocks_that_are_set_right_before_there_is_a_master_end_nothing() {
+fn clocks_that_are_set_right_before_there_is_a_master_end_no_lock() {
     needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     clocks.iter().for_each(|clock| clock.set(-7200));
     start(&mut cluster);
-    cluster.node(2).connect().ok(&["SET", "lock", "me", "EX", "600"]);
+    cluster.node(2).connect().ok(&acquire("me"));
     cluster.nodes.iter_mut().for_each(warlock_tests::Node::kill);
     cluster.node_mut(1).start();
     cluster.node(1).await_log("no master: 2 of 3 voters are needed");
     clocks.iter().for_each(|clock| clock.set(0));
     start_others(&mut cluster);
-    let mut client = cluster.node(3).connect();
-    assert_eq!(client.text(&["SET", "lock", "thief", "EX", "600", "NX"]), "nil");
+    assert_eq!(cluster.node(3).connect().text(&acquire("thief")), "nil");
 }
 
 /// The date comes with each batch, and so on every disk that has the lock.

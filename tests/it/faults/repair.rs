@@ -173,6 +173,29 @@ fn damage_far_from_the_end_of_a_long_log_stops_nobody() {
     assert_eq!(cluster.node(1).connect().text(&["DBSIZE"]), VALUES.to_string());
 }
 
+#[test]
+fn a_restart_does_not_load_the_log_after_a_damaged_record() {
+    const LOG_MIB: u64 = 120;
+    let mut cluster = Cluster::builder()
+        .set("wal.snapshot_after_bytes", &(2 * LOG_MIB * MIB).to_string())
+        .start();
+    let (mut client, value) = (cluster.node(1).connect(), "x".repeat(128 * 1024));
+    for _ in 0..8 * LOG_MIB {
+        client.ok(&["SET", "key", &value]);
+    }
+    cluster.await_agreement();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    damage_log(&cluster.node(1).data, 20);
+    cluster.node_mut(1).start();
+    eventually("the node has read its log", || cluster.node(1).digest().map(drop));
+    let peak_mib = cluster.node(1).peak_kib() / 1024;
+    assert!(peak_mib < LOG_MIB, "{peak_mib} MiB");
+    cluster.node_mut(2).start();
+    cluster.node_mut(3).start();
+    cluster.await_ready();
+    cluster.await_agreement();
+}
+
 /// Puts zeros in the place of everything from half of the newest log file on, but for its last
 /// page.
 fn forget_end(directory: &Path) {

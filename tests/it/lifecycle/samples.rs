@@ -214,7 +214,8 @@ impl Generator {
                 "module-commands" => &["vadd", "ft.add,ft.create"],
                 "etcd-history-bytes" => &["20mb", "21mb", "22mb"],
                 "batch-budget" => &["3mb", "5mb"],
-                "clock-free-reads" | "etcd-renew-by-address" => &["yes", "no"],
+                "clock-free-reads" => &["yes", "no", "auto"],
+                "etcd-renew-by-address" => &["yes", "no"],
                 _ => panic!("add values for the setting {name}"),
             };
             let line = format!("CONFIG SET {name} {}", self.draw.one(values));

@@ -25,6 +25,8 @@ pub(super) fn assert_same_state(
     parts: &[&str],
     kinds: Kinds,
 ) -> Vec<String> {
+    // Under the last feature version, this setting makes each digest request advance the log.
+    cluster.node(1).connect().ok(&["CONFIG", "SET", "clock-free-reads", "no"]);
     cluster.await_agreement();
     let contents = state::contents(cluster.node(1), parts, kinds);
     for node in &cluster.nodes[1..] {

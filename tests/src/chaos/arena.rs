@@ -151,8 +151,8 @@ impl Arena {
         if options.kinds.contains(&Kind::Short(Shortage::Memory)) {
             arena.take_ballast().expect("a cluster without faults takes a write");
         }
-        if arena.setup.has_clock_free_reads {
-            let set = arena.operate(&["CONFIG", "SET", "clock-free-reads", "yes"]);
+        if let Some(value) = arena.setup.clock_free_reads {
+            let set = arena.operate(&["CONFIG", "SET", "clock-free-reads", value]);
             set.expect("a cluster without faults takes a setting");
         }
         if options.disks_ignore_syncs {

@@ -246,10 +246,6 @@ fn conclude(
     judge: &mut Judge,
 ) -> Result<(), String> {
     let closed = audience.close(meter.outages());
-    if arena.setup.has_clock_free_reads {
-        // Else each question for a digest advances the log.
-        arena.operate(&["CONFIG", "SET", "clock-free-reads", "no"])?;
-    }
     arena.await_agreement()?;
     judge.finish();
     let tally = closed.map_err(|violation| violation.to_string())?;

@@ -14,7 +14,7 @@ pub(super) struct Setup {
     /// The load and the clients of etcd use TLS.
     pub(super) has_tls: bool,
     pub(super) has_etcd: bool,
-    pub(super) has_clock_free_reads: bool,
+    pub(super) clock_free_reads: Option<&'static str>,
 }
 
 impl Setup {
@@ -22,7 +22,7 @@ impl Setup {
     pub(super) fn drawn(options: &Options) -> Self {
         let mut settings = options.settings.clone();
         if options.old_programs.is_some() || options.disks_ignore_syncs {
-            return Self { settings, has_tls: false, has_etcd: false, has_clock_free_reads: false };
+            return Self { settings, has_tls: false, has_etcd: false, clock_free_reads: None };
         }
         // Runs of one seed with other faults differ too.
         let mut random = Random::new(options.seed ^ ((options.kinds.len() as u64) << 32));
@@ -38,14 +38,23 @@ impl Setup {
             }
         }
         let has_tls = random.below(2) == 0;
-        let has_clock_free_reads = random.below(4) == 0 && !options.local_reads;
-        Self { settings, has_tls, has_etcd: true, has_clock_free_reads }
+        let clock_free_reads = match random.below(4) {
+            0 if !options.local_reads => Some("yes"),
+            1 => Some("no"),
+            _ => None,
+        };
+        Self { settings, has_tls, has_etcd: true, clock_free_reads }
     }
 }
 
 impl fmt::Display for Setup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.settings.iter().try_for_each(|(key, value)| write!(f, "{key} = {value}, "))?;
-        write!(f, "TLS {}, clock-free reads {}", self.has_tls, self.has_clock_free_reads)
+        write!(
+            f,
+            "TLS {}, clock-free reads {}",
+            self.has_tls,
+            self.clock_free_reads.unwrap_or("auto")
+        )
     }
 }

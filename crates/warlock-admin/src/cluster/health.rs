@@ -56,6 +56,9 @@ impl Survey {
             node.rollback =
                 own.or((node.id == asked).then_some(&status.rollback)).cloned().flatten();
         }
+        if let Some((_, report)) = others.iter().find(|(id, _)| Some(*id) == status.master) {
+            status.reads.clone_from(&report.reads);
+        }
         // A node measures only its own links.
         let findings = iter::once(&status).chain(others.iter().map(|(_, report)| report));
         let findings = findings.filter_map(|it| it.lease.as_ref()?.too_short.as_ref());

@@ -55,6 +55,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     let mut text = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
     text.push_str(&render(&table));
     text.push_str(&placement::summary(status));
+    text.extend(status.reads.as_deref().and_then(reads_summary));
     text.extend(status.memory.as_ref().map(memory_summary));
     text.extend(status.etcd.and_then(etcd_summary));
     text.extend(rollback_summary(nodes));
@@ -68,6 +69,15 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     text.extend(certificates(status).map(|it| format!("\n{it}")));
     output.show(&Judged { health, verdict, status }, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())
+}
+
+fn reads_summary(proof: &str) -> Option<&'static str> {
+    Some(match proof {
+        "lease" => "\nreads: the master answers under its lease, and trusts its clock\n",
+        "quorum" => "\nreads: a majority confirms them, so the master trusts no clock\n",
+        "log" => "\nreads: the log confirms them, so the master trusts no clock\n",
+        _ => return None,
+    })
 }
 
 /// Shows the members with their addresses and lag.

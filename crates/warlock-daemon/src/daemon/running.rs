@@ -340,7 +340,7 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
     let cluster = recovery.identity.key().map(|key| key.id.into()).unwrap_or_default();
     let shared = Shared::new(recovery.reader.clone(), status);
     shared.counters.activity.etcd.note_ballot(recovery.roles.leader.ballot);
-    Shared { cluster, logins: recovery.logins(), ..shared }
+    Shared { cluster, logins: recovery.logins(), can_clock_stop: clock::can_stop(), ..shared }
 }
 
 /// Gives the state machine what is local to this node, whose log has the slots below `recorded`.

@@ -195,6 +195,12 @@ features! {
     FreeTries since 5,
     /// Clients and scripts see Redis 8.4. Before, they see 7.4.
     NewerRedis since 5,
+    /// A quorum confirms reads from memory, and `clock-free-reads` has the default `auto`. Before,
+    /// reads rely on the lease, or wait for an empty entry.
+    ConfirmedReads since 6,
+    /// An outage that a majority has measured counts against keys, and locks and sessions get its
+    /// time back. Before, it counts only if every voter has measured it.
+    CountedOutages since 6,
 }
 
 #[cfg(test)]

@@ -119,7 +119,7 @@ pub fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     shared.limit_work(state.memory_max);
     shared.usage.set_ranking(state.settings.ranking());
     shared.settings.write().clone_from(&state.settings);
-    shared.clock_free_reads.store(state.settings.clock_free_reads, Ordering::Release);
+    shared.clock_free_reads.store(state.settings.clock_free_reads as u8, Ordering::Release);
     pins::load(keyspace);
 }
 

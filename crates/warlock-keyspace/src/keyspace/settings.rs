@@ -34,8 +34,39 @@ pub struct Settings {
     pub(crate) etcd_renewal_needs_login: bool,
     /// `None` stands for the default.
     pub budget: Option<u64>,
-    /// Whether the log confirms reads in place of a lease. No step depends on it.
-    pub(crate) clock_free_reads: bool,
+    /// No step depends on it.
+    pub clock_free_reads: ClockFreeReads,
+}
+
+/// Whether reads may rely on clocks.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum ClockFreeReads {
+    /// Only on a master whose clock cannot stop, and where an operator or a client has chosen it.
+    #[default]
+    Auto,
+    /// They may not.
+    Yes,
+    /// They may.
+    No,
+}
+
+impl ClockFreeReads {
+    /// Each value with its name for users, and the word that is stored. Feature version 5 stores
+    /// its default as `no`, also if nobody has chosen that, so this word stands for `auto`.
+    pub(crate) const ALL: [(Self, &str, &str); 3] =
+        [(Self::Auto, "auto", "no"), (Self::Yes, "yes", "yes"), (Self::No, "no", Self::LEASED)];
+
+    /// The stored word for `no`, which earlier feature versions lack.
+    pub const LEASED: &str = "leased";
+
+    fn parse(value: &[u8]) -> Result<Self, &'static str> {
+        let found = Self::ALL.iter().find(|it| value.eq_ignore_ascii_case(it.1.as_bytes()));
+        found.map(|it| it.0).ok_or("argument must be 'auto', 'yes' or 'no'")
+    }
+
+    const fn name(self) -> &'static str {
+        Self::ALL[self as usize].1
+    }
 }
 
 impl Settings {
@@ -77,7 +108,7 @@ impl Settings {
             ETCD_HISTORY => self.etcd_history_bytes().to_string(),
             ETCD_RENEWAL => if self.renews_by_address() { "yes" } else { "no" }.to_owned(),
             BUDGET => self.batch_budget().to_string(),
-            CLOCK_FREE_READS => if self.clock_free_reads { "yes" } else { "no" }.to_owned(),
+            CLOCK_FREE_READS => self.clock_free_reads.name().to_owned(),
             MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
             Self::LEASE => self.lease_ms.unwrap_or(0).to_string(),
             LOCK_BYTES => self.lock_bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()),
@@ -107,7 +138,7 @@ impl Settings {
             ETCD_HISTORY => self.etcd_history = parse_etcd_history(value)?,
             ETCD_RENEWAL => self.etcd_renewal_needs_login = !parse_switch(value)?,
             BUDGET => self.budget = parse_budget(value)?,
-            CLOCK_FREE_READS => self.clock_free_reads = parse_switch(value)?,
+            CLOCK_FREE_READS => self.clock_free_reads = ClockFreeReads::parse(value)?,
             MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
             LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
             Self::LEASE => self.lease_ms = parse_lease(value)?,
@@ -150,7 +181,11 @@ impl Settings {
 
     /// Encodes the settings with these names for `Directive::Configure`.
     pub fn encode<'n>(&self, names: impl Iterator<Item = &'n str>) -> Vec<u8> {
-        names.flat_map(|name| format!("{name}\n{}\n", self.get(name)).into_bytes()).collect()
+        let value = |name: &str| match name {
+            CLOCK_FREE_READS => ClockFreeReads::ALL[self.clock_free_reads as usize].2.to_owned(),
+            _ => self.get(name),
+        };
+        names.flat_map(|name| format!("{name}\n{}\n", value(name)).into_bytes()).collect()
     }
 
     /// The same with the changes that were [encoded](Self::encode), if they are any.
@@ -158,7 +193,13 @@ impl Settings {
         let mut lines = std::str::from_utf8(changes).ok()?.lines();
         while let Some(name) = lines.next() {
             let name = Some(name).filter(|name| exists(name))?;
-            self.set(name, lines.next()?.as_bytes()).ok()?;
+            let value = match (name, lines.next()?) {
+                (CLOCK_FREE_READS, word) => {
+                    ClockFreeReads::ALL.iter().find(|it| word.eq_ignore_ascii_case(it.2))?.1
+                }
+                (_, value) => value,
+            };
+            self.set(name, value.as_bytes()).ok()?;
             if !self.has_only(&exists) {
                 return None;
             }
@@ -169,7 +210,9 @@ impl Settings {
     /// Whether the values `exist` that may be newer than their settings.
     pub fn has_only(&self, exists: impl Fn(&str) -> bool) -> bool {
         let tells_overwrites = self.notified.has(Classes::OVERWRITES);
-        exists(self.eviction.name()) && (!tells_overwrites || exists("overwritten"))
+        exists(self.eviction.name())
+            && (!tells_overwrites || exists("overwritten"))
+            && (self.clock_free_reads != ClockFreeReads::No || exists(ClockFreeReads::LEASED))
     }
 
     /// What eviction needs to know of the use of keys.

@@ -8,7 +8,7 @@ pub mod unsettled;
 pub mod usage;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -33,7 +33,7 @@ use crate::keyspace::counts::{EtcdCounts, LockCounts, RemovalCounters};
 use crate::keyspace::pending::Marks;
 use crate::keyspace::quotas::QuotaUse;
 use crate::keyspace::read_view::ReadViews;
-use crate::keyspace::settings::Settings;
+use crate::keyspace::settings::{ClockFreeReads, Settings};
 use crate::keyspace::shared::passes::Passes;
 use crate::keyspace::state::{Checkpoint, State};
 
@@ -62,7 +62,7 @@ pub struct Shared {
     order: AtomicU64,
     pub settings: RwLock<Settings>,
     /// A copy of that setting, which every read asks for.
-    pub clock_free_reads: AtomicBool,
+    pub(crate) clock_free_reads: AtomicU8,
     pub security: Security,
     counts: RwLock<Counts>,
     /// What has expired or was evicted since the start; no part of the state.
@@ -216,7 +216,7 @@ impl Shared {
             used_bytes: AtomicU64::new(0),
             order: AtomicU64::new(Order::default().0),
             work_max: AtomicU64::new(STEP_WORK_MAX),
-            clock_free_reads: AtomicBool::new(false),
+            clock_free_reads: AtomicU8::new(ClockFreeReads::Auto as u8),
             version: AtomicU32::new(Version::FIRST.number()),
             settings: RwLock::default(),
             security: Security::default(),
@@ -292,6 +292,12 @@ impl Shared {
     #[inline(always)]
     pub fn has(&self, feature: Feature) -> bool {
         self.version().has(feature)
+    }
+
+    /// The setting of that name, without a lock.
+    #[inline]
+    pub fn clock_free_reads(&self) -> ClockFreeReads {
+        ClockFreeReads::ALL[usize::from(self.clock_free_reads.load(Ordering::Acquire))].0
     }
 
     pub fn publish_version(&self, version: u32) {

@@ -4,6 +4,7 @@ pub mod jobs;
 pub mod notes;
 pub mod operations;
 pub mod queries;
+pub(crate) mod read_proof;
 pub(crate) mod replies;
 pub mod roles;
 pub mod shared;

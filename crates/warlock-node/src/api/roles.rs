@@ -57,6 +57,8 @@ pub enum ToLeader {
     Lease(Span),
     /// Propose the newest feature version that every member supports.
     FinishUpgrade,
+    /// The feature version in force lets an outage count that only a majority has measured.
+    CountOutages,
     /// Change the membership.
     Change {
         /// Identifies the request until it is answered.
@@ -99,6 +101,7 @@ impl ToLeader {
             Self::Transfer(to) => leader.handle_leave(now, to, out),
             Self::Priority(priority) => leader.note_priority(priority),
             Self::Lease(length) => leader.wish_lease(now, length, out),
+            Self::CountOutages => leader.count_unconfirmed_outages(),
             Self::FinishUpgrade => leader.finish_upgrade(now),
             Self::Change { ticket, request, dry_run: false } => {
                 leader.handle_change(now, ticket, &request, out);
@@ -133,6 +136,13 @@ pub enum ToReplica {
         /// if any may.
         needs: Option<Slot>,
     },
+    /// The same without relying on a clock (L7).
+    ConfirmRead {
+        /// Repeated in the answer.
+        ticket: u64,
+        /// When the replica gives up.
+        deadline: Instant,
+    },
     /// Whether this node is among those that are to hold a read lease.
     LocalReads(bool),
     /// This process is about to end: give the read lease back for good.
@@ -158,6 +168,8 @@ pub enum ToReplica {
         /// Decided batches.
         batches: Vec<Batch>,
     },
+    /// Decided batches from this slot on, which follow a damaged part of this node's log.
+    OwnLogRead(Slot, Vec<Batch>),
     /// The log on disk now begins at this slot.
     LogStart(Slot),
     /// The connection to a peer closed.
@@ -175,6 +187,9 @@ impl ToReplica {
             Self::Read { ticket, deadline, needs } => {
                 replica.handle_read(now, ticket, deadline, needs, out);
             }
+            Self::ConfirmRead { ticket, deadline } => {
+                replica.handle_confirmed_read(now, ticket, deadline, out);
+            }
             Self::LocalReads(is_wanted) => replica.handle_local_reads(is_wanted, out),
             Self::Stopping => replica.handle_stopping(out),
             Self::Awake(awake) => replica.note_awake(awake),
@@ -186,6 +201,7 @@ impl ToReplica {
             }
             Self::SnapshotRefused => replica.handle_snapshot_refused(),
             Self::LogRead { to, from, batches } => replica.handle_log_read(to, from, batches, out),
+            Self::OwnLogRead(from, batches) => replica.handle_decided(now, from, &batches, out),
             Self::LogStart(slot) => replica.note_log_start(slot),
             Self::PeerDown(node) => replica.handle_peer_down(node),
         }

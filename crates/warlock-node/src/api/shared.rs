@@ -10,9 +10,10 @@ use warlock_paxos::limits::DATE_DRIFT_MICROS;
 use warlock_paxos::{Instant, LogTime, Membership, Run, Slot, Span, Timing, mutant};
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
-use warlock_store::{FEATURE_FLOOR, Reader};
+use warlock_store::{ClockFreeReads, FEATURE_FLOOR, Reader};
 use warlock_wal::ClusterId;
 
+use super::read_proof::ReadProof;
 use crate::access::logins::Logins;
 use crate::access::opening::{Closure, Opening};
 use crate::access::openness::{Exposure, Openness, Port};
@@ -192,6 +193,8 @@ pub struct Shared {
     pub stalls: Stalls,
     /// State machine, for readers.
     pub store: Reader,
+    /// A hypervisor may pause this machine together with its clock, or that is unknown.
+    pub can_clock_stop: bool,
     /// What `status`, `INFO` and `ROLE` show; replaced by the core a few times per second.
     pub status: Mutex<Arc<Status>>,
     /// The membership in force; replaced by the core when it changes.
@@ -257,6 +260,7 @@ impl Shared {
             scheduler: Scheduler::default(),
             stalls: Stalls::default(),
             store,
+            can_clock_stop: true,
             status: Mutex::new(Arc::new(status)),
             membership: Mutex::new(Arc::new(Membership::unknown())),
             cluster: OnceLock::new(),
@@ -393,6 +397,24 @@ impl Shared {
     #[must_use]
     pub fn closure(&self) -> Option<Closure> {
         self.opening.closure(&self.store)
+    }
+
+    /// What a read rests on while this node is the master.
+    #[inline]
+    pub(crate) fn master_read_proof(&self) -> ReadProof {
+        ReadProof::on_master(&self.store, self.can_clock_stop)
+    }
+
+    /// Whether this node is the master, and may read under its lease alone (L3).
+    #[inline]
+    pub(crate) fn reads_under_lease(&self, now: impl FnOnce() -> Instant) -> bool {
+        self.master_read_proof() == ReadProof::Lease && self.lease.held(now).is_some()
+    }
+
+    /// Whether `READONLY` and read leases apply. Both are choices to trust a clock.
+    #[inline]
+    pub(crate) fn allows_trust_in_clocks(&self) -> bool {
+        self.store.clock_free_reads() != ClockFreeReads::Yes
     }
 
     /// Whether the state is of a feature version under which this program serves nobody. An empty

@@ -40,7 +40,7 @@ pub struct Chunk {
     pub remarks: Remarks,
     /// Those of its entries that have needed one.
     pub permits: Vec<Permit>,
-    /// The worker's ticket for reads that are linearizable once this chunk is applied (L7).
+    /// The worker's ticket for reads that are linearizable once this chunk is applied.
     pub read_ticket: Option<u64>,
 }
 

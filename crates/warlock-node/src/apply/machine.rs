@@ -189,6 +189,7 @@ impl Machine {
         // A gap filled later may carry a later stamp than the recovered slots behind it.
         let (stamp, master) = (batch.stamp(), self.log_time.run().master);
         self.log_time = self.log_time.then(stamp.log_time);
+        let has_new_master = self.log_time.run().master != master;
         warlock_store::Stamp {
             slot: slot.position(),
             log_time_us: self.log_time.micros(),
@@ -196,7 +197,8 @@ impl Machine {
             seed: stamp.seed,
             feature_version: stamp.feature_version.number(),
             master: self.log_time.run().master.node.number(),
-            has_new_master: self.log_time.run().master != master,
+            has_new_master,
+            follows_unconfirmed_outage: has_new_master && self.log_time.run().is_unconfirmed(),
         }
     }
 

@@ -10,20 +10,30 @@ use crate::health::overview::Overview;
 /// Maps the replica's read tickets to the workers that asked, and to their own tickets.
 #[derive(Debug, Default)]
 pub(crate) struct ReadTickets {
-    open: BTreeMap<u64, (usize, u64)>,
+    open: BTreeMap<u64, OpenRead>,
     last: u64,
+}
+
+/// A worker's ticket, and the proof that the replica was asked for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OpenRead {
+    pub(crate) worker: usize,
+    pub(crate) ticket: u64,
+    /// This node held a read lease.
+    pub(crate) is_leased: bool,
+    /// A quorum confirms it (L7).
+    pub(crate) is_confirmed: bool,
 }
 
 impl ReadTickets {
     /// Returns the ticket under which to ask the replica.
-    pub(crate) fn open(&mut self, worker: usize, ticket: u64) -> u64 {
+    pub(crate) fn open(&mut self, read: OpenRead) -> u64 {
         self.last += 1;
-        self.open.insert(self.last, (worker, ticket));
+        self.open.insert(self.last, read);
         self.last
     }
 
-    /// Returns the worker to answer, and its own ticket.
-    pub(crate) fn close(&mut self, read: u64) -> Option<(usize, u64)> {
+    pub(crate) fn close(&mut self, read: u64) -> Option<OpenRead> {
         self.open.remove(&read)
     }
 }

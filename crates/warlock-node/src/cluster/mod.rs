@@ -1,6 +1,7 @@
 //! The life cycle of a cluster and its data directories: bootstrap, restart, operator commands and
 //! disaster recovery.
 
+pub(crate) mod after_gap;
 pub(crate) mod bootstrap;
 mod clock_note;
 pub(crate) mod disaster;

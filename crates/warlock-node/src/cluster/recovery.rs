@@ -18,6 +18,7 @@ use warlock_wal::{
 use self::state::{kept, move_out, read_state};
 use crate::access::logins::Logins;
 use crate::access::restrictions::Restrictions;
+use crate::cluster::after_gap::AfterGap;
 use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
 use crate::limits::SEQUENCE_BITS;
@@ -72,6 +73,8 @@ pub struct RoleStates {
     pub replica: ReplicaState,
     /// What the log holds above the snapshot, in bytes.
     pub log_bytes: u64,
+    /// The decided batches that neither the roles nor the replay have.
+    pub after_gap: AfterGap,
 }
 
 /// A data directory that was read and is ready to be written.
@@ -386,8 +389,8 @@ fn fallback<D: Disk>(
     Ok(older.pop().filter(|slot| *slot >= recovered.floor))
 }
 
-/// Reads the batches from the first slot on that is undecided or missing, and leaves the earlier
-/// ones to the replay.
+/// Reads the batches at the end of the log. The earlier ones are left to the replay, or to
+/// [`AfterGap`].
 fn role_states<D: Disk>(
     recovered: &Recovered,
     mut batches: BatchReader<D>,
@@ -398,25 +401,28 @@ fn role_states<D: Disk>(
 ) -> Result<(RoleStates, Replay<D>), WalError> {
     let mut replayed = recovered.decided_batches();
     let log_bytes = replayed.values().map(|stored| stored.length as u64).sum();
-    let mut after_gap = replayed.split_off(&recovered.held);
+    let end = AfterGap::end(recovered);
+    let mut last = replayed.split_off(&end);
+    let after_gap = AfterGap::new(replayed.split_off(&recovered.held));
     let (mut pvalues, mut decided) = (Vec::new(), BTreeMap::new());
-    for StoredPValue { ballot, slot, batch: stored } in recovered.undecided_pvalues() {
+    let undecided = recovered.undecided_pvalues().into_iter();
+    for StoredPValue { ballot, slot, batch: stored } in undecided.filter(|it| it.slot >= end) {
         let batch = batches.read(stored)?;
         // Acceptor and replica share one copy.
-        if after_gap.get(&slot) == Some(&stored) {
-            after_gap.remove(&slot);
+        if last.get(&slot) == Some(&stored) {
+            last.remove(&slot);
             decided.insert(slot, batch.clone());
         }
         pvalues.push(PValue { ballot, slot, batch });
     }
-    for (slot, stored) in after_gap {
+    for (slot, stored) in last {
         decided.insert(slot, batches.read(stored)?);
     }
     let acceptor = AcceptorState {
         ballot: recovered.ballot,
         pvalues,
         decided: recovered.held,
-        unknown: recovered.unknown.clone(),
+        unknown: AfterGap::unknown(recovered),
         known: recovered.decided,
         earlier_grant: (starts > 1).then_some(earlier_grant),
         incarnation,
@@ -431,5 +437,5 @@ fn role_states<D: Disk>(
         decided,
     };
     let replay = batches.replay(replayed.into_values().collect());
-    Ok((RoleStates { acceptor, leader, replica, log_bytes }, replay))
+    Ok((RoleStates { acceptor, leader, replica, log_bytes, after_gap }, replay))
 }

@@ -50,6 +50,7 @@ use crate::apply::liveness::{CUT_OFF, cancellation};
 use crate::apply::machine::Machine;
 use crate::apply::runner::BatchRunner;
 use crate::apply::waits::Wait;
+use crate::cluster::after_gap::AfterGap;
 use crate::cluster::queries::Queries;
 use crate::health::heap::MachineMemory;
 use crate::health::overview::Overview;
@@ -111,6 +112,7 @@ pub struct Host {
     snapshots: Snapshots,
     health: Health,
     operating: Operating,
+    pub(crate) after_gap: AfterGap,
 }
 
 impl Host {
@@ -134,6 +136,7 @@ impl Host {
             scheduling: Scheduling::new(Arc::clone(&shared)),
             snapshots: Snapshots::new(&options, &shared, applied, log_bytes),
             health: Health::new(options, Arc::clone(&shared)),
+            after_gap: AfterGap::default(),
             shared,
         }
     }
@@ -161,15 +164,8 @@ impl Host {
             }
             WorkerRequest::PermitUnused => self.scheduling.grant(now, Occasion::Progress, out),
             WorkerRequest::Tell(bulletins) => self.workers.broadcast(bulletins, out),
-            WorkerRequest::Index { worker, ticket, .. } if !self.shared.store.trusts_clocks() => {
-                self.proposing.confirm_reads(now, (worker, ticket), out);
-            }
             WorkerRequest::Index { worker, ticket, needs } => {
-                let asks_master = self.shared.read_lease.held(|| now).is_none();
-                count(&self.shared.counters.reads_confirmed, asks_master.into());
-                let ticket = self.proposing.reads.open(worker, ticket);
-                let deadline = now.after(self.proposing.proposer.timeout());
-                out.push(Effect::Replica(ToReplica::Read { ticket, deadline, needs }));
+                self.proposing.request_read(now, (worker, ticket), needs, out);
             }
             WorkerRequest::Wait { worker, connection, replicas, deadline } => {
                 let slot = self.applied();
@@ -335,6 +331,7 @@ impl Host {
             out.push(Effect::Leader(ToLeader::Transfer(None)));
         }
         self.saving().expire_transfers(now, out);
+        out.extend(self.after_gap.next_read(self.runner.applied()).map(Effect::Snapshot));
         self.check_health(now, log, out);
         self.saving().compact(now, log, ballot, out);
         let is_outrun = self.saving().follow_log(log);

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Fate, Instant, NodeId};
+use warlock_paxos::{Fate, Instant, NodeId, Slot};
 use warlock_store::Directive;
 
 use super::{Effect, HostOptions, answer_all, count};
+use crate::api::read_proof::ReadProof;
 use crate::api::replies::{NOT_EXECUTED, UNKNOWN};
+use crate::api::roles::ToReplica;
 use crate::api::shared::Shared;
 use crate::api::worker::{Answer, Chunk, ConnectionId};
 use crate::apply::liveness::ClientLiveness;
@@ -15,7 +17,7 @@ use crate::apply::machine::refusal;
 use crate::apply::proposer::Proposer;
 use crate::apply::resumer::Resumer;
 use crate::apply::uploads::Uploads;
-use crate::apply::waits::{ReadTickets, Replication};
+use crate::apply::waits::{OpenRead, ReadTickets, Replication};
 use crate::health::overview::Overview;
 use crate::scheduler::Permit;
 
@@ -54,19 +56,35 @@ impl Proposing {
         out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
     }
 
-    /// Confirms a worker's reads without a clock: an entry that is submitted after they have
-    /// arrived follows every write that was acknowledged before (L7).
-    pub(super) fn confirm_reads(
+    /// Gets the proof for a worker's reads. Under a read lease, only the pending slots below
+    /// `needs` can change their answers.
+    pub(super) fn request_read(
         &mut self,
         now: Instant,
         (worker, ticket): (usize, u64),
+        needs: Option<Slot>,
         out: &mut Vec<Effect>,
     ) {
-        count(&self.shared.counters.reads_confirmed, 1);
-        self.submit(now, Chunk { worker, read_ticket: Some(ticket), ..Chunk::nudge(None) }, out);
+        let is_leased =
+            self.shared.allows_trust_in_clocks() && self.shared.read_lease.held(|| now).is_some();
+        count(&self.shared.counters.reads_confirmed, (!is_leased).into());
+        let (proof, deadline) =
+            (ReadProof::of_request(&self.shared.store), now.after(self.proposer.timeout()));
+        if proof == ReadProof::Log {
+            // An entry that is submitted after the reads have arrived follows every write that was
+            // acknowledged before.
+            let chunk = Chunk { worker, read_ticket: Some(ticket), ..Chunk::nudge(None) };
+            return self.submit(now, chunk, out);
+        }
+        let is_confirmed = proof == ReadProof::Quorum && !is_leased;
+        let ticket = self.reads.open(OpenRead { worker, ticket, is_leased, is_confirmed });
+        out.push(Effect::Replica(match is_confirmed {
+            true => ToReplica::ConfirmRead { ticket, deadline },
+            false => ToReplica::Read { ticket, deadline, needs },
+        }));
     }
 
-    /// Passes on the replica's verdict on reads, which relies on a lease.
+    /// Passes on the replica's verdict on reads.
     pub(super) fn handle_read_ready(
         &mut self,
         now: Instant,
@@ -74,10 +92,13 @@ impl Proposing {
         allowed: bool,
         out: &mut Vec<Effect>,
     ) {
-        let Some((worker, ticket)) = self.reads.close(read) else { return };
-        // A node that was behind may have learned of the setting while the reads waited.
-        if allowed && !self.shared.store.trusts_clocks() {
-            return self.confirm_reads(now, (worker, ticket), out);
+        let Some(read @ OpenRead { worker, ticket, .. }) = self.reads.close(read) else { return };
+        // A node that was behind may have learned meanwhile that a lease is not enough.
+        let is_enough = read.is_confirmed
+            || (read.is_leased && self.shared.allows_trust_in_clocks())
+            || ReadProof::of_request(&self.shared.store) == ReadProof::Lease;
+        if allowed && !is_enough {
+            return self.request_read(now, (worker, ticket), None, out);
         }
         out.push(Effect::Answer { worker, answer: Answer::Indexed { ticket, allowed } });
     }

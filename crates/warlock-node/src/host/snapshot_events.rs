@@ -48,6 +48,10 @@ impl Host {
                 count(&self.shared.counters.log_sent_bytes, bytes);
                 out.push(Effect::Replica(ToReplica::LogRead { to, from, batches }));
             }
+            SnapshotEvent::OwnLogRead(from, batches) => {
+                self.after_gap.note_read();
+                out.push(Effect::Replica(ToReplica::OwnLogRead(from, batches)));
+            }
             SnapshotEvent::Probed { is_good } => {
                 out.extend(
                     self.health.disk_reads.note_work(now, Some(is_good)).map(Effect::Acceptor),

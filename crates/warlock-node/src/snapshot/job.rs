@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
 use warlock_store::{Replaced, Restore, Restored, SnapshotStream, Sweep, WriteBack};
-use warlock_wal::SnapshotMeta;
+use warlock_wal::{SnapshotMeta, StoredBatch};
 
 use crate::api::worker::ConnectionId;
 use crate::snapshot::pace::SnapshotPace;
@@ -60,6 +60,13 @@ pub enum SnapshotJob {
         from: Slot,
         /// The most to read, unless the first batch is larger.
         bytes: usize,
+    },
+    /// Read decided batches that follow a damaged part of the log, for this node.
+    ReadOwnLog {
+        /// The slot of the first.
+        from: Slot,
+        /// Their positions.
+        batches: Vec<StoredBatch>,
     },
     /// Close the files of a downloader that has stopped.
     Close(Downloader),
@@ -142,6 +149,8 @@ pub enum SnapshotEvent {
         /// Decided batches from there on.
         batches: Vec<Batch>,
     },
+    /// The result of [`SnapshotJob::ReadOwnLog`]: the first slot, and the readable batches.
+    OwnLogRead(Slot, Vec<Batch>),
     /// A peer's snapshot is written up to a position.
     Written {
         /// Which snapshot.

@@ -10,8 +10,8 @@ use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
 use warlock_store::{Restore, Restored, SnapshotStep, SnapshotStream, Sweep, WriteBack};
 use warlock_wal::{
-    Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta, SnapshotReader,
-    SnapshotReceiver, SnapshotWriter, Snapshots,
+    BatchReader, Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta,
+    SnapshotReader, SnapshotReceiver, SnapshotWriter, Snapshots, StoredBatch,
 };
 
 use crate::apply::runner::outdated;
@@ -167,11 +167,11 @@ impl<D: Disk> SnapshotWorker<D> {
             SnapshotJob::Sweep(sweep) => self.sweeping = Some(sweep),
             SnapshotJob::Read { to, slot, offset } => return Some(self.read(to, slot, offset)),
             SnapshotJob::ReadLog { to, from, bytes } => {
-                return Some(SnapshotEvent::LogRead {
-                    to,
-                    from,
-                    batches: self.read_log(to, from, bytes),
-                });
+                let batches = self.read_log(to, from, bytes);
+                return Some(SnapshotEvent::LogRead { to, from, batches });
+            }
+            SnapshotJob::ReadOwnLog { from, batches } => {
+                return Some(SnapshotEvent::OwnLogRead(from, self.read_own_log(batches)));
             }
             SnapshotJob::Close(reader) => drop(self.serving.remove(&reader)),
             SnapshotJob::Begin { slot, total, restore, feature_version } => {
@@ -319,6 +319,13 @@ impl<D: Disk> SnapshotWorker<D> {
             tracing::warn!(%error, "cannot read the log for a peer");
             Vec::new()
         })
+    }
+
+    /// Reads up to the first batch that has become unreadable, which a peer must then send.
+    fn read_own_log(&self, batches: Vec<StoredBatch>) -> Vec<Batch> {
+        let mut reader = BatchReader::new(self.snapshots.disk().clone());
+        let warn = |error: &_| tracing::warn!(%error, "cannot read the log");
+        batches.into_iter().map_while(|it| reader.read(it).inspect_err(warn).ok()).collect()
     }
 
     /// The open files of a downloader. The host admits few; if it fails to close one, another goes.

@@ -70,7 +70,7 @@ impl Desk {
     ) -> Self {
         let clock = Clock(Arc::default(), Arc::default(), date);
         let (applier, reader) = warlock_store::new(shards);
-        let shared = Arc::new(Shared::new(reader, status()));
+        let shared = Arc::new(Shared { can_clock_stop: false, ..Shared::new(reader, status()) });
         shared.recovered.store(true, Ordering::Relaxed);
         let started = Instant::from_nanos(0);
         let identity = Identity {

@@ -37,7 +37,8 @@ use crate::base::{Ballot, Fault, Incarnation, Instant, NodeId, Slot, SlotRange, 
 use crate::membership::Membership;
 use crate::role::{Emit, Input, Notice, Output, Outputs, Tell, misrouted};
 use crate::wire::{
-    Ack, Batch, Heartbeat, Message, P1a, P1b, P2a, P2b, PValue, Reconfiguration, Record, Release,
+    Ack, Batch, Heartbeat, Message, P1a, P1b, P2a, P2b, PValue, Poll, Polled, Reconfiguration,
+    Record, Release,
 };
 
 /// The acceptor role of one node.
@@ -134,6 +135,7 @@ impl Acceptor {
                 Message::P2a(p2a) => self.handle_p2a(now, from, p2a, out),
                 Message::Heartbeat(heartbeat) => self.handle_heartbeat(now, from, &heartbeat, out),
                 Message::Release(release) => self.handle_release(&release),
+                Message::Poll(poll) => self.handle_poll(from, poll, out),
                 Message::P2aView(p2a) => self.handle_p2a_view(now, from, p2a, out),
                 Message::InForce(it) => self.handle_in_force(now, it.record, out),
                 Message::Reminded(it) => self.handle_reminded(now, from, *it, out),
@@ -283,6 +285,14 @@ impl Acceptor {
             asked.into_iter().for_each(|lease| self.follow_lease(now, lease, out));
             self.disk.probe(now, heartbeat.round, out);
             self.request_recovery(heartbeat.round, out);
+        }
+    }
+
+    /// Reports the highest ballot for a read (L7). A ballot that is not durable yet can only delay
+    /// the read. An acceptor that has lost state may have promised more, so it does not answer.
+    fn handle_poll(&self, from: NodeId, Poll { id }: Poll, out: &mut Outputs) {
+        if self.may_vote() || mutant!(LostStateConfirms) {
+            out.send(from, Message::Polled(Polled { id, promised: self.ballot }));
         }
     }
 

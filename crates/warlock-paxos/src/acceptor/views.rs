@@ -73,6 +73,7 @@ impl Acceptor {
         let mut then = vec![
             Output::Tell(Tell::InForce { membership: membership.clone(), admitted }),
             Output::Tell(Tell::Members { others: membership.others(self.node), admitted }),
+            Output::Tell(Tell::Entered(membership.clone())),
             Output::Notify(Notice::InForce(membership)),
         ];
         if !admitted {

@@ -118,7 +118,8 @@ impl Span {
 pub struct Run {
     /// The ballot of the master.
     pub master: Ballot,
-    /// Counts the runs of one master.
+    /// Counts the runs of one master. The highest bit marks an [unconfirmed](Self::is_unconfirmed)
+    /// run.
     pub part: u32,
 }
 
@@ -126,10 +127,30 @@ impl Run {
     /// The run of a clock that no master of this cluster has started.
     pub const NONE: Self = Self::of(Ballot::ZERO);
 
+    const UNCONFIRMED: u32 = 1 << 31;
+
     /// The first run of the master with this ballot.
     #[must_use]
     pub const fn of(master: Ballot) -> Self {
         Self { master, part: 0 }
+    }
+
+    /// Whether the time between the last batch of an earlier master and the first batch of this one
+    /// includes an outage that only a majority of the voters has measured.
+    #[must_use]
+    pub const fn is_unconfirmed(self) -> bool {
+        self.part & Self::UNCONFIRMED != 0
+    }
+
+    /// The same run, which begins after such an outage if `is_unconfirmed`.
+    #[must_use]
+    pub const fn marked(self, is_unconfirmed: bool) -> Self {
+        Self { part: self.part | if is_unconfirmed { Self::UNCONFIRMED } else { 0 }, ..self }
+    }
+
+    /// Whether it is unconfirmed, and a log that ends in the run `logged` does not show that yet.
+    pub(crate) fn is_unconfirmed_since(self, logged: Self) -> bool {
+        self.is_unconfirmed() && self.master > logged.master
     }
 }
 

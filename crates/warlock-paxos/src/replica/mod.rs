@@ -6,7 +6,7 @@
 //! | part | owns |
 //! |---|---|
 //! | [`Submissions`] | this node's commands until their outcome is known (Fate) |
-//! | [`Reads`] | reads that wait for a read index (L3) |
+//! | [`Reads`] | reads that wait for a read index (L3), and for its witnesses (L7) |
 //! | [`HeldLease`] | the read lease of this process (R1, R2) |
 //! | [`CatchUp`] | requests for missing slots and snapshots |
 //! | [`LogServer`] | the applied batches and the snapshot that lagging peers can get |
@@ -18,7 +18,9 @@ mod log;
 mod portions;
 mod reads;
 mod submissions;
+mod witnesses;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -27,15 +29,16 @@ use bytes::Bytes;
 pub use self::awake::Awake;
 use crate::base::limits::PROMOTION_LAG_MAX;
 use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, RoundTrips, Slot, Timing};
+use crate::membership::Membership;
 use crate::replica::catch_up::CatchUp;
 use crate::replica::holding::HeldLease;
 use crate::replica::log::LogServer;
-use crate::replica::reads::Reads;
+use crate::replica::reads::{Asker, Reads};
 use crate::replica::submissions::Submissions;
 use crate::role::{Emit, Event, Fate, Input, Mastership, Notice, Output, Outputs, Tell, misrouted};
 use crate::wire::{
-    Batch, Decision, Declined, Heartbeat, Holder, Learn, Learned, Message, PValue, ReadIndex,
-    ReadIndexed, SnapshotChunk, SnapshotFetch, Standing,
+    Batch, Confirm, Confirmed, Decision, Declined, Heartbeat, Holder, Learn, Learned, Message,
+    PValue, Polled, ReadIndex, ReadIndexed, SnapshotChunk, SnapshotFetch, Standing,
 };
 
 /// The recovered state from which a replica starts.
@@ -124,6 +127,12 @@ impl Replica {
                 }
                 Message::Learned(learned) => self.handle_learned(now, from, learned, out),
                 Message::ReadIndexed(answer) => self.handle_read_indexed(now, answer, out),
+                Message::Confirm(request) => self.handle_confirm(now, from, request, out),
+                Message::Confirmed(confirmed) => self.handle_confirmed(now, confirmed, out),
+                Message::Polled(Polled { id, promised }) => {
+                    self.reads.note_ballot(id, from, promised, out);
+                    self.reads.release(self.applied, out);
+                }
                 Message::Declined(declined) => self.handle_declined(now, &declined, out),
                 Message::ReadLease(lease) => self.lease.handle_grant(now, from, &lease, out),
                 Message::SnapshotFetch(SnapshotFetch { slot, offset }) => {
@@ -145,6 +154,7 @@ impl Replica {
                     self.consider_catching_up(now, out);
                 }
                 Tell::Members { others, admitted } => self.handle_members(&others, admitted, out),
+                Tell::Entered(membership) => self.handle_entered(membership, out),
                 Tell::Chosen(pvalue) => self.handle_chosen(now, pvalue, out),
                 Tell::Mastership(mastership) => self.handle_mastership(now, mastership, out),
                 Tell::RoundTrips(round_trips) => self.note_round_trips(now, round_trips),
@@ -194,8 +204,28 @@ impl Replica {
             self.reads.release(self.applied, out);
             return;
         }
-        let via = self.mastership.map(|master| master.via);
-        self.reads.ask(now, ticket, deadline, via, out);
+        self.reads.ask(now, ticket, deadline, self.mastership, out);
+    }
+
+    /// Requests a linearizable read that relies on no clock (L7). Answers with
+    /// [`Notice::ReadReady`] and `ticket`. Every member must support [`Message::Confirm`].
+    pub fn handle_confirmed_read(
+        &mut self,
+        now: Instant,
+        ticket: u64,
+        deadline: Instant,
+        out: &mut Outputs,
+    ) {
+        match self.retired {
+            true => out.notify(Notice::ReadReady { ticket, allowed: false }),
+            false => self.reads.confirm(now, Asker::Host(ticket), deadline, self.mastership, out),
+        }
+    }
+
+    /// Handles the membership in force. The host calls it once with that of the start.
+    pub fn handle_entered(&mut self, membership: Membership, out: &mut Outputs) {
+        self.reads.enter(membership, out);
+        self.reads.release(self.applied, out);
     }
 
     /// Handles the host's report of whether this node is to hold a read lease. The master grants
@@ -292,7 +322,7 @@ impl Replica {
         // The route to the same master may have changed, and lost what was in transit.
         self.submissions.send_again(mastership, out);
         self.submissions.flush(now, mastership, self.applied, out);
-        self.reads.ask_again(now, mastership.map(|master| master.via), out);
+        self.reads.ask_again(now, mastership, out);
     }
 
     fn note_round_trips(&mut self, now: Instant, round_trips: RoundTrips) {
@@ -309,7 +339,7 @@ impl Replica {
             None => to(master.via),
             Some(relay) => to(relay).plus(self.round_trips.longest()),
         });
-        self.reads.note_round_trip(now, to_master.unwrap_or_default());
+        self.reads.note_round_trips(now, to_master.unwrap_or_default(), self.round_trips.longest());
         self.submissions.note_round_trip(now, to_master.unwrap_or_default());
     }
 
@@ -377,17 +407,26 @@ impl Replica {
         learned: Learned,
         out: &mut Outputs,
     ) {
-        let mut slot = learned.from;
-        for batch in &learned.batches {
+        self.handle_decided(now, learned.from, &learned.batches, out);
+        self.catch_up.handle_learned(now, from, &learned, self.applied, out);
+        self.consider_catching_up(now, out);
+    }
+
+    /// Handles the decided content of consecutive slots, the first of which is `from`.
+    pub fn handle_decided(
+        &mut self,
+        now: Instant,
+        from: Slot,
+        batches: &[Batch],
+        out: &mut Outputs,
+    ) {
+        for (slot, batch) in (from.position()..).map(Slot::new).zip(batches) {
             if slot >= self.applied {
                 self.choose(slot, batch.clone(), out);
             }
-            slot = slot.next();
         }
         self.advance(now, out);
         assert!(self.has_applied_chosen(), "P5: {} is learned and waits", self.applied);
-        self.catch_up.handle_learned(now, from, &learned, self.applied, out);
-        self.consider_catching_up(now, out);
     }
 
     /// Answers a read index request, once the local leader has confirmed its lease.
@@ -403,22 +442,51 @@ impl Replica {
     /// Handles the master's reply to a read index request. A relay applies what is decided first,
     /// and then forwards the reply.
     pub fn handle_read_indexed(&mut self, now: Instant, answer: ReadIndexed, out: &mut Outputs) {
+        if self.take_index(now, &answer, &[], out) {
+            out.send(answer.ask.asker, Message::ReadIndexed(answer));
+        }
+    }
+
+    /// Handles a peer's request for a read index with witnesses. A relay forwards it.
+    fn handle_confirm(&mut self, now: Instant, from: NodeId, request: Confirm, out: &mut Outputs) {
+        match self.mastership.filter(|master| !self.retired && master.detour().is_none()) {
+            Some(master) if master.via == self.node => {
+                self.reads.confirm_for_peer(now, (from, request), master, out);
+            }
+            Some(master) if from == request.ask.asker => {
+                out.send(master.via, Message::Confirm(request));
+            }
+            Some(_) | None => {}
+        }
+    }
+
+    /// Handles the master's reply to such a request, as one to a read index request.
+    fn handle_confirmed(&mut self, now: Instant, confirmed: Box<Confirmed>, out: &mut Outputs) {
+        if self.take_index(now, &confirmed.answer, &confirmed.witnesses, out) {
+            out.send(confirmed.answer.ask.asker, Message::Confirmed(confirmed));
+        }
+    }
+
+    /// Takes a read index. Returns whether it is for another node.
+    fn take_index(
+        &mut self,
+        now: Instant,
+        &ReadIndexed { ask, index, applied }: &ReadIndexed,
+        witnesses: &[NodeId],
+        out: &mut Outputs,
+    ) -> bool {
         let is_idle = || self.reads.next_timeout().is_none();
         assert!(!self.retired || is_idle(), "M4: a retired node would allow a read");
-        let Some(Decision { ballot, decided }) = answer.index else {
-            return;
-        };
-        if answer.ask.asker == self.node {
-            self.reads.confirm(answer.ask.id, answer.applied);
+        let Some(decision @ Decision { ballot, decided }) = index else { return false };
+        if ask.asker == self.node {
+            self.reads.note_index(ask.id, (decision, applied), witnesses, out);
         }
         if ballot.node != self.node {
-            self.catch_up.note_decided(ballot.node, answer.applied);
+            self.catch_up.note_decided(ballot.node, applied);
         }
         self.handle_watermark(now, ballot, decided, out);
         self.reads.release(self.applied, out);
-        if answer.ask.asker != self.node {
-            out.send(answer.ask.asker, Message::ReadIndexed(answer));
-        }
+        ask.asker != self.node
     }
 
     /// Handles a chunk of a snapshot.
@@ -498,6 +566,7 @@ impl Replica {
 
     /// Handles a closed connection.
     pub fn handle_peer_down(&mut self, node: NodeId) {
+        self.reads.note_peer_down();
         self.catch_up.handle_peer_down(node);
         assert!(self.catch_up.has_one_source(), "P5: log and snapshot are fetched at once");
     }
@@ -518,7 +587,7 @@ impl Replica {
         let is_idle = || self.reads.next_timeout().is_none();
         assert!(!self.retired || is_idle(), "M4: a retired node keeps a read waiting");
         self.submissions.handle_timeout(now, self.mastership, out);
-        self.reads.handle_timeout(now, self.mastership.map(|master| master.via), out);
+        self.reads.handle_timeout(now, self.mastership, out);
         self.catch_up.handle_timeout(now, out);
         self.consider_catching_up(now, out);
     }

@@ -169,6 +169,8 @@ pub enum Tell {
         /// Whether this node is a member. If not, it serves no more clients (M4).
         admitted: bool,
     },
+    /// To the replica: this membership is in force, and its voters confirm reads (L7).
+    Entered(Membership),
     /// To the replica: the acceptor has accepted this pvalue.
     Accepted(PValue),
     /// To the replica: the master has announced a watermark.

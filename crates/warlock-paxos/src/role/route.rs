@@ -43,6 +43,7 @@ pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(Rol
         | Message::P2aView(_)
         | Message::InForce(_)
         | Message::Release(_)
+        | Message::Poll(_)
         | Message::Reminded(_) => RoleName::Acceptor,
         Message::P1b(p1b) => RoleName::Scout(p1b.asked),
         Message::P2b(p2b) => RoleName::Commander(p2b.asked, p2b.slot),
@@ -56,6 +57,9 @@ pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(Rol
         Message::Learn(_)
         | Message::Learned(_)
         | Message::ReadIndexed(_)
+        | Message::Confirm(_)
+        | Message::Confirmed(_)
+        | Message::Polled(_)
         | Message::ReadLease(_)
         | Message::Declined(_)
         | Message::SnapshotFetch(_)
@@ -87,6 +91,7 @@ pub const fn addressee(tell: &Tell) -> RoleName {
         }
         Tell::Accepted(_)
         | Tell::Members { .. }
+        | Tell::Entered(_)
         | Tell::Watermark { .. }
         | Tell::Chosen(_)
         | Tell::Vouched { .. }

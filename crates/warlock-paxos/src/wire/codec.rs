@@ -9,13 +9,15 @@ use core::fmt;
 use bytes::{BufMut, Bytes};
 use wincode::config::{self, Configuration};
 
-use crate::base::limits::{HOLDERS_MAX, MESSAGE_LENGTH_MAX, NOTE_LENGTH_MAX, NUMBERS_END};
+use crate::base::limits::{
+    HOLDERS_MAX, MESSAGE_LENGTH_MAX, NOTE_LENGTH_MAX, NUMBERS_END, VOTERS_MAX,
+};
 use crate::base::{Ballot, LogTime, Slot};
 use crate::membership::{Membership, MembershipRecord};
 use crate::wire::{
     Ack, Batch, Decision, Declined, HandOver, Holding, InForce, Learn, Learned, Message, P1a, P1b,
-    P2a, P2aView, P2b, P2bView, Propose, ReadIndexed, ReadLease, Reconfiguration, Release, Remind,
-    Reminded, SnapshotChunk, SnapshotFetch, Standing,
+    P2a, P2aView, P2b, P2bView, Polled, Propose, ReadIndexed, ReadLease, Reconfiguration, Release,
+    Remind, Reminded, SnapshotChunk, SnapshotFetch, Standing,
 };
 
 /// Newest version of the message encoding that this build speaks.
@@ -152,6 +154,11 @@ fn is_membership(record: &MembershipRecord) -> bool {
 pub(crate) fn highest_number(message: &Message) -> u64 {
     let of = highest_of;
     let time = |time: &Option<LogTime>| time.map_or(0, LogTime::highest_number);
+    let of_index = |ReadIndexed { index, applied, .. }: &ReadIndexed| {
+        let index = index.as_ref();
+        let index = index.map_or(0, |index| of(&index.ballot).max(index.decided.position()));
+        index.max(applied.position())
+    };
     match message {
         Message::P1a(P1a { ballot, decided, rest }) => {
             of(ballot).max(decided.position()).max(rest.map_or(0, Slot::position))
@@ -197,13 +204,15 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
         Message::Learned(Learned { from, decided, snapshot, .. }) => {
             from.max(decided).max(snapshot.as_ref().unwrap_or(from)).position()
         }
-        Message::ReadIndexed(ReadIndexed { index, applied, .. }) => {
-            let index = index.as_ref();
-            let index = index.map_or(0, |index| of(&index.ballot).max(index.decided.position()));
-            index.max(applied.position())
-        }
+        Message::ReadIndexed(answer) => of_index(answer),
+        Message::Confirmed(confirmed) => of_index(&confirmed.answer),
+        Message::Polled(Polled { promised, .. }) => of(promised),
         // These numbers are only compared, never added to.
-        Message::ReadIndex(_) | Message::Met(_) | Message::Note(_) => 0,
+        Message::ReadIndex(_)
+        | Message::Confirm(_)
+        | Message::Poll(_)
+        | Message::Met(_)
+        | Message::Note(_) => 0,
         Message::Release(Release { ballot }) | Message::HandOver(HandOver { ballot }) => of(ballot),
         Message::Remind(Remind { view, .. }) => view.number(),
         Message::Reminded(reminded) => {
@@ -290,6 +299,7 @@ fn contents_are_well_formed(message: &Message) -> bool {
             accepted.is_none_or(|accepted| is_membership(&accepted.record))
         }
         Message::Heartbeat(heartbeat) => heartbeat.holders.len() <= HOLDERS_MAX,
+        Message::Confirmed(confirmed) => confirmed.witnesses.len() <= VOTERS_MAX,
         Message::Met(met) => met.is_well_formed(),
         Message::Note(bytes) => bytes.len() <= NOTE_LENGTH_MAX,
         Message::P1a(_)
@@ -305,6 +315,9 @@ fn contents_are_well_formed(message: &Message) -> bool {
         | Message::Learn(_)
         | Message::ReadIndex(_)
         | Message::ReadIndexed(_)
+        | Message::Confirm(_)
+        | Message::Poll(_)
+        | Message::Polled(_)
         | Message::Release(_)
         | Message::HandOver(_)
         | Message::SnapshotFetch(_)

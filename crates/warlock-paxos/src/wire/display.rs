@@ -3,7 +3,8 @@
 use core::fmt;
 
 use crate::wire::{
-    Heartbeat, Memory, Message, P1a, P1b, PValue, ReadIndexed, Reconfiguration, Reminded, Standing,
+    Confirmed, Heartbeat, Memory, Message, P1a, P1b, PValue, ReadIndexed, Reconfiguration,
+    Reminded, Standing,
 };
 
 impl fmt::Display for Message {
@@ -52,6 +53,11 @@ impl fmt::Display for Message {
             }
             Self::ReadIndex(m) => write!(f, "ReadIndex #{}", m.id),
             Self::ReadIndexed(m) => write!(f, "{m}"),
+            Self::Confirm(m) if m.needs_quorum => write!(f, "Confirm #{} by a quorum", m.ask.id),
+            Self::Confirm(m) => write!(f, "Confirm #{}", m.ask.id),
+            Self::Confirmed(m) => write!(f, "{m}"),
+            Self::Poll(m) => write!(f, "Poll #{}", m.id),
+            Self::Polled(m) => write!(f, "Polled #{} {}", m.id, m.promised),
             Self::Release(m) => write!(f, "Release {}", m.ballot),
             Self::HandOver(m) => write!(f, "HandOver {}", m.ballot),
             Self::Remind(m) => write!(f, "Remind #{} in {}", m.question, m.view),
@@ -73,6 +79,13 @@ impl fmt::Display for Message {
             Self::Holding(m) => write!(f, "{m}"),
             Self::ReadLease(m) => write!(f, "{m}"),
         }
+    }
+}
+
+impl fmt::Display for Confirmed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Confirmed #{} applied {} by", self.answer.ask.id, self.answer.applied)?;
+        self.witnesses.iter().try_for_each(|node| write!(f, " {node}"))
     }
 }
 

@@ -8,7 +8,10 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use crate::base::{Ballot, Fault, LogTime, NodeId, Origin, Slot, SlotRange, Span, View};
 use crate::membership::MembershipRecord;
-use crate::wire::{Batch, FeatureVersion, Holder, Holding, Met, Named, PValue, ReadLease};
+use crate::wire::{
+    Batch, Confirm, Confirmed, FeatureVersion, Holder, Holding, Met, Named, PValue, Poll, Polled,
+    ReadLease,
+};
 
 /// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
@@ -66,6 +69,14 @@ pub enum Message {
     Holding(Holding),
     /// Grants a read lease.
     ReadLease(ReadLease),
+    /// Asks the master for a read index with witnesses (L7).
+    Confirm(Confirm),
+    /// Answers that request.
+    Confirmed(Box<Confirmed>),
+    /// Asks an acceptor for its highest ballot (L7).
+    Poll(Poll),
+    /// Answers that request.
+    Polled(Polled),
 }
 
 impl Message {
@@ -100,6 +111,7 @@ impl Message {
             | Self::Declined(_)
             | Self::Learned(_)
             | Self::ReadIndexed(_)
+            | Self::Confirmed(_)
             | Self::SnapshotChunk(_)
             | Self::Note(_) => true,
             Self::P1b(p1b) => !p1b.pvalues.is_empty(),
@@ -112,6 +124,9 @@ impl Message {
             | Self::Ack(_)
             | Self::Learn(_)
             | Self::ReadIndex(_)
+            | Self::Confirm(_)
+            | Self::Poll(_)
+            | Self::Polled(_)
             | Self::Release(_)
             | Self::HandOver(_)
             | Self::Remind(_)
@@ -233,7 +248,7 @@ pub struct P2b {
 }
 
 /// Announces how far the log is decided.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Decision {
     /// The master's ballot. A pvalue accepted under exactly this ballot for a slot below `decided`
     /// is the decided one.

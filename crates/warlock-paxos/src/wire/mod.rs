@@ -4,12 +4,14 @@ mod batch;
 mod boots;
 mod codec;
 #[cfg(feature = "simulation")]
+mod confirmation;
 mod display;
 mod horizon;
 mod message;
 mod read_lease;
 mod record;
 
+pub use self::confirmation::{Confirm, Confirmed, Poll, Polled};
 pub use batch::*;
 pub use boots::*;
 pub use codec::*;

@@ -10,14 +10,17 @@ use crate::support::liar::live;
 use crate::support::random::Random;
 
 const LIVES: u64 = 1000;
+/// So many that some node leads, also in a short run.
+const LIVES_MIN: u64 = 40;
 const STEPS: u64 = 400;
 
 #[test]
 fn no_word_of_a_peer_aborts_a_node() {
-    let lives = number("WARLOCK_SEEDS", LIVES);
-    let mut led = 0_u64;
+    let lives = number("WARLOCK_SEEDS", LIVES).max(LIVES_MIN);
+    let (mut lived, mut led) = (0, 0_u64);
     let mut failures = BTreeMap::<String, u64>::new();
     for seed in seeds(0..lives) {
+        lived += 1;
         match catch_unwind(AssertUnwindSafe(|| live(&mut Random::new(seed), STEPS))) {
             Ok(leads) => led += u64::from(leads),
             Err(panic) => {
@@ -28,5 +31,5 @@ fn no_word_of_a_peer_aborts_a_node() {
         }
     }
     assert!(failures.is_empty(), "peers aborted a node; by kind, the first seed: {failures:#?}");
-    assert!(lives == 1 || led > 0, "nobody ever led: the lies were too crude");
+    assert!(lived == 1 || led > 0, "nobody ever led: the lies were too crude");
 }

@@ -22,3 +22,16 @@ pub fn wall() -> LogTime {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     LogTime::from_micros(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
 }
+
+/// Whether a hypervisor may pause this machine together with its clocks. Only x86 processors can
+/// report that there is none.
+#[must_use]
+pub fn can_stop() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    {
+        const HYPERVISOR_PRESENT: u32 = 1 << 31;
+        std::arch::x86_64::__cpuid(1).ecx & HYPERVISOR_PRESENT != 0
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    true
+}

@@ -62,6 +62,11 @@ pub struct Bounds {
     /// By how many thousandths the clock of the holder, or else of the first node, is slow, and
     /// those of the others fast.
     pub clock_error: u8,
+    /// The clock of the first node stands still, so its lease never ends. A quorum confirms all
+    /// reads.
+    pub stopped: bool,
+    /// Only the third node restarts, and it loses all that it has promised and accepted.
+    pub forgetful: bool,
 }
 
 impl Bounds {
@@ -87,6 +92,8 @@ impl Bounds {
         first: First::Three,
         view_max: 2,
         clock_error: 0,
+        stopped: false,
+        forgetful: false,
     };
 
     /// The membership that every node starts with.
@@ -116,7 +123,11 @@ impl Bounds {
 
     pub(super) fn clock_per_mille(&self, id: NodeId) -> u64 {
         let error = u64::from(self.clock_error);
-        if id == self.trusting() { 1000 - error } else { 1000 + error }
+        match id == self.trusting() {
+            true if self.stopped => 0,
+            true => 1000 - error,
+            false => 1000 + error,
+        }
     }
 
     /// Whether nothing that one of these nodes sends reaches the other.
@@ -146,11 +157,11 @@ impl Bounds {
             Input::Copy(_) => self.copies -= 1,
             Input::Elect => self.elections -= 1,
             Input::Write(_) => self.writes -= 1,
-            Input::Read(_) => self.reads -= 1,
+            Input::Read(_) | Input::ConfirmedRead(_) => self.reads -= 1,
             Input::Leave(_) => self.leaves -= 1,
             Input::Change => self.changes -= 1,
             Input::Timeout => self.timeouts -= 1,
-            Input::Restart => self.restarts -= 1,
+            Input::Restart | Input::Forget => self.restarts -= 1,
         }
     }
 }

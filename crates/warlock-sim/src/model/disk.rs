@@ -24,6 +24,7 @@ pub(super) struct Disk {
     reconfiguration: Option<Reconfiguration>,
     waiting: Vec<(Option<Record>, Vec<Output>)>,
     starts: u64,
+    state_lost: bool,
 }
 
 /// What the roles of a node start from.
@@ -67,6 +68,12 @@ impl Disk {
     /// messages never arrive.
     pub(super) fn crash(&mut self) {
         self.waiting.clear();
+    }
+
+    /// Loses the whole log. The membership is in a file of its own.
+    pub(super) fn lose_log(&mut self) {
+        let (starts, in_force) = (self.starts, self.in_force.take());
+        *self = Self { starts, in_force, state_lost: true, ..Self::default() };
     }
 
     /// Whether the content of a slot is durable here.
@@ -114,7 +121,7 @@ impl Disk {
             earlier_grant: (self.starts > 1).then_some(Span::from_millis(0)),
             incarnation: Incarnation::new(u128::from(node.number())),
             reconfiguration: self.reconfiguration.clone(),
-            state_lost: false,
+            state_lost: self.state_lost,
         };
         let seed = u64::from(node.number()) * 1000 + self.starts;
         let leader = LeaderState {
@@ -124,7 +131,7 @@ impl Disk {
             noted: None,
             seed,
             feature_version: FeatureVersion::FIRST,
-            state_lost: false,
+            state_lost: self.state_lost,
         };
         let replica = ReplicaState {
             incarnation: Incarnation::new(u128::from(node.number())),
@@ -162,7 +169,7 @@ impl Disk {
                 self.reconfiguration = None;
             }
             Record::Probe => {}
-            Record::Reminded(_) => unreachable!("no disk of this world loses anything"),
+            Record::Reminded(_) => unreachable!("no node of this world finishes its recovery"),
         }
     }
 }

@@ -31,7 +31,10 @@ impl Clock {
     /// The first moment at which this clock shows `local` or later; `None` for the far future.
     pub(super) fn when(self, local: Instant) -> Option<u64> {
         let since = local.nanos().checked_sub(self.origin)?;
-        Some(since.checked_mul(1000)?.div_ceil(self.per_mille))
+        match self.per_mille {
+            0 => (since == 0).then_some(0),
+            rate => Some(since.checked_mul(1000)?.div_ceil(rate)),
+        }
     }
 }
 
@@ -133,7 +136,11 @@ impl Host {
         self.disk.holds(slot, batch)
     }
 
-    /// Until when clients may read here.
+    pub(super) const fn has_lease(&self) -> bool {
+        self.serve.is_some()
+    }
+
+    /// Until when clients may read here; `None` if the clock has stopped.
     pub(super) fn serves_until(&self) -> Option<u64> {
         self.clock.when(self.serve?)
     }
@@ -170,6 +177,13 @@ impl Host {
         for then in self.disk.sync() {
             self.node.persisted(self.clock.at(time), then);
         }
+    }
+
+    /// Starts again on a disk that has lost its log.
+    pub(super) fn forget(&mut self, time: u64) -> Result<(), String> {
+        self.disk.lose_log();
+        (self.promised, self.accepted) = (Ballot::ZERO, BTreeSet::new());
+        self.restart(time)
     }
 
     /// The process dies, and a new one starts on what is durable.

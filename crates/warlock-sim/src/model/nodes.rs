@@ -41,6 +41,8 @@ pub(super) enum Input {
     Write(u64),
     /// A client asks for a read that covers what was acknowledged.
     Read(u64),
+    /// The same for a read that trusts no clock.
+    ConfirmedRead(u64),
     /// It is asked to leave, for a certain successor or for any.
     Leave(Option<NodeId>),
     /// It is asked for another membership.
@@ -49,6 +51,8 @@ pub(super) enum Input {
     Timeout,
     /// It dies and starts again.
     Restart,
+    /// The same, and it has lost its acceptor state.
+    Forget,
 }
 
 /// A state of a node, and what the world asks of it all the time.
@@ -76,7 +80,7 @@ impl Known {
         let (view, change) = (leader.membership().view(), Bounds::replacement());
         let request = ChangeRequest { view, change };
         let may_change = || leader.judge(self.host.clock.at(0), &request).is_ok();
-        self.serves_until.is_some() && (bounds.changes == 0 || may_change())
+        self.host.has_lease() && (bounds.changes == 0 || may_change())
     }
 }
 
@@ -180,6 +184,9 @@ impl Nodes {
             Input::Read(ticket) => {
                 node.with_replica(|replica, out| replica.handle_read(now, ticket, far, None, out));
             }
+            Input::ConfirmedRead(ticket) => {
+                node.with_replica(|it, out| it.handle_confirmed_read(now, ticket, far, out));
+            }
             Input::Leave(to) => {
                 node.with_leader(now, |leader, out| leader.handle_leave(now, to, out));
             }
@@ -189,6 +196,7 @@ impl Nodes {
             }),
             Input::Timeout => host.timeout(time),
             Input::Restart => host.restart(time)?,
+            Input::Forget => host.forget(time)?,
         }
         Ok(())
     }

@@ -132,13 +132,15 @@ impl World {
         offer(known.may_sync, Input::Sync);
         offer(left.elections > 0 && at < left.candidates && known.may_scout, Input::Elect);
         offer(left.writes > 0 && at < left.served, Input::Write(left.next_write()));
-        offer(left.reads > 0 && at < left.served, Input::Read(left.next_read()));
+        let read = if left.stopped { Input::ConfirmedRead } else { Input::Read };
+        offer(left.reads > 0 && at < left.served, read(left.next_read()));
         // A holder that succeeds its master has no lease left to honour.
         offer(left.leaves > 0 && known.may_leave, Input::Leave(left.holder.then(|| name(1))));
         offer(left.changes > 0 && known.may_leave, Input::Change);
         let due = known.due.is_some_and(|due| due <= state.time);
         offer(left.timeouts > 0 && at < left.beating && due, Input::Timeout);
-        offer(left.restarts > 0 && at < left.mortal, Input::Restart);
+        offer(left.restarts > 0 && at < left.mortal && !left.forgetful, Input::Restart);
+        offer(left.restarts > 0 && at == 2 && left.forgetful, Input::Forget);
     }
 
     /// The next moment at which something ends.
@@ -176,7 +178,7 @@ impl World {
         next.left.take(input);
         next.nodes[at] = effect.node;
         next.flight = self.fly(&next, at, input, &effect.sent);
-        if let Input::Read(ticket) = input {
+        if let Input::Read(ticket) | Input::ConfirmedRead(ticket) = input {
             next.truth = self.judge(next.truth, |truth| {
                 truth.begin_read(ticket);
                 Ok(())
@@ -263,7 +265,9 @@ impl World {
     ) -> Result<(), String> {
         let known = state.nodes.iter().map(|&node| self.nodes.known(node));
         let holders = known.filter(|known| known.host.holds(slot, batch)).count();
-        if holders > state.nodes.len() / 2 {
+        // A node that has lost its log may have voted.
+        let lost = usize::from(state.left.forgetful && state.left.restarts == 0);
+        if holders + lost > state.nodes.len() / 2 {
             return Ok(());
         }
         Err(format!("durability: {by} applies {slot}, which is durable on {holders} nodes only"))
@@ -275,6 +279,10 @@ impl World {
         for at in (0..3).filter(|at| known(at).holds_until.is_some_and(|end| state.time < end)) {
             let knows = |slot, batch: &_| known(&at).host.knows(slot, batch);
             self.truths[state.truth as usize].hold(name(at), knows)?;
+        }
+        if state.left.stopped {
+            // Leases overlap, and no read relies on them.
+            return Ok(());
         }
         let serves = |at: &usize| known(at).serves_until.is_some_and(|end| state.time < end);
         let mut serving = (0..3).filter(serves);
@@ -299,11 +307,14 @@ impl World {
             Input::Sync => format!("{id} syncs"),
             Input::Elect => format!("{id} stands for election"),
             Input::Write(ticket) => format!("{id} takes write {ticket}"),
-            Input::Read(ticket) => format!("{id} takes read {ticket}"),
+            Input::Read(ticket) | Input::ConfirmedRead(ticket) => {
+                format!("{id} takes read {ticket}")
+            }
             Input::Leave(_) => format!("{id} is asked to leave"),
             Input::Change => format!("{id} is asked to {}", Bounds::replacement()),
             Input::Timeout => format!("{id} does what is due"),
             Input::Restart => format!("{id} dies and starts again"),
+            Input::Forget => format!("{id} dies and loses its log"),
         }
     }
 

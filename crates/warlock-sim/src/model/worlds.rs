@@ -85,6 +85,28 @@ pub const WORLDS: &[Named] = &[
         about: "a master leaves, its successor never reaches the holder, a restart of any node",
         bounds: Bounds { leaves: 1, restarts: 1, passes: 1, ..HELD },
     },
+    Named {
+        name: "stopped",
+        about: "the clock of the master stops, another is elected and writes, a confirmed read",
+        bounds: STOPPED,
+    },
+    Named {
+        name: "forgotten",
+        about: "the same, and the acceptor that both masters share loses its state",
+        bounds: Bounds { restarts: 1, forgetful: true, ..STOPPED },
+    },
+    Named {
+        name: "replaced",
+        about: "the clock of the master stops during a change of the voters, a confirmed read",
+        bounds: Bounds {
+            apart: false,
+            candidates: 3,
+            served: 3,
+            first: First::InTransition,
+            view_max: 4,
+            ..STOPPED
+        },
+    },
 ];
 
 /// Everything at once; larger than any machine: explored as far as asked.
@@ -107,6 +129,10 @@ const LEASED: Bounds = Bounds { settled: true, apart: true, clock_error: 50, ..B
 
 /// The third node holds a read lease of the first, by a slow clock, and hears no other node.
 const HELD: Bounds = Bounds { holder: true, ..LEASED };
+
+/// The lease of the first node ends for all but itself.
+const STOPPED: Bounds =
+    Bounds { stopped: true, elections: 1, writes: 1, reads: 1, passes: 1, ..LEASED };
 
 /// The first node holds the lease, and all hear each other.
 const MASTER: Bounds = Bounds { settled: true, ..Bounds::NONE };
@@ -178,6 +204,16 @@ mod tests {
             assert!(found.violation.is_none(), "{:?}", found.violation);
             assert!(found.complete || found.states >= states_max, "{bounds:?}");
             assert!(found.states > 1000, "{bounds:?} has only {} states", found.states);
+        }
+    }
+
+    #[test]
+    fn a_stopped_clock_makes_no_confirmed_read_stale() {
+        for name in ["stopped", "forgotten", "replaced"] {
+            let states_max = warlock_support::seeds::size(300_000, 3_000_000);
+            let found = explore(bounds_of(name), states_max);
+            assert!(found.violation.is_none(), "{name}: {:?}", found.violation);
+            assert!(found.states > 1000, "{name} has only {} states", found.states);
         }
     }
 

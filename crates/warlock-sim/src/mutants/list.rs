@@ -53,6 +53,10 @@ const fn leased(origin: &'static str, name: &'static str, breaks: &'static str) 
     tested(origin, name, breaks, "warlock-paxos", &["--lib", "read_lease"])
 }
 
+const fn witnessed(name: &'static str, breaks: &'static str) -> Mutant {
+    tested("L7", name, breaks, "warlock-paxos", &["--lib", "replica::reads::"])
+}
+
 const fn told(origin: &'static str, name: &'static str, breaks: &'static str) -> Mutant {
     tested(origin, name, breaks, "warlock-paxos", &["--test", "it", "transcripts::"])
 }
@@ -74,6 +78,7 @@ const LOCKS: &[&str] = &["--test", "store", "locks::"];
 const TENANTS: &[&str] = &["--test", "store", "tenants::"];
 const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
+const OUTAGES: &[&str] = &["--test", "store", "outages::"];
 const COMPOUNDS: &[&str] = &["--test", "store", "readers::compound::"];
 const PENDING: &[&str] = &["--test", "store", "readers::pending::"];
 const POSTPONED: &[&str] = &["--test", "store", "postponed::"];
@@ -271,11 +276,19 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     tested(
         "log clock",
-        "QuorumKnowsTime",
+        "QuorumConfirmsOutage",
         "wrong wall clocks expire locks although an unreachable node kept running",
         "warlock-paxos",
         &["--lib", "clocks::wall::"],
     ),
+    tested(
+        "log clock",
+        "OneClockKnowsTime",
+        "a single wall clock measures an outage",
+        "warlock-paxos",
+        &["--lib", "clocks::wall::"],
+    ),
+    stored("log clock", "UnconfirmedOutageEndsLocks", "locks get no outage back", OUTAGES),
     tested(
         "log clock",
         "TimeToldToNobody",
@@ -284,6 +297,17 @@ pub const MUTANTS: &[Mutant] = &[
         &["--test", "it", "transcripts::"],
     ),
     simulated("read", "ReadIdReused", "a read index request reuses an id"),
+    witnessed("LeaseConfirms", "a read that must trust no clock relies on the lease"),
+    witnessed("HigherBallotConfirms", "an acceptor with a higher ballot confirms a read"),
+    witnessed("ObserverConfirms", "an observer counts towards the quorum of a read"),
+    witnessed("OtherViewConfirms", "the voters of another view confirm a read"),
+    tested(
+        "L7",
+        "LostStateConfirms",
+        "an acceptor that has lost its state confirms a read",
+        "warlock-sim",
+        &["--lib", "a_stopped_clock_"],
+    ),
     simulated("read", "LaterReadsAbsorbed", "a read index covers reads that arrived later"),
     simulated("read", "CompoundReadStale", "a read-only script or transaction needs no read index"),
     stored("read", "CompoundReadTorn", "a read-only script unlocks between commands", COMPOUNDS),

@@ -318,6 +318,9 @@ impl World {
                 let end = self.checks.acknowledged.end();
                 process.reads.insert(*ticket, needs.map_or(end, |needs| needs.min(end)));
             }
+            ToReplica::ConfirmRead { ticket, .. } => {
+                process.reads.insert(*ticket, self.checks.acknowledged.end());
+            }
             ToReplica::SnapshotStored(_) => self.counters.snapshots += 1,
             ToReplica::SnapshotInstalled(slot, _) => self.observe_installed(index, *slot),
             ToReplica::LogRead { batches, .. } if !batches.is_empty() => {
@@ -389,6 +392,9 @@ impl World {
             Message::Declined(Declined { ballot, from_sequence }) => {
                 self.checks.declines.observe_declined(*ballot, to, *from_sequence)
             }
+            Message::Confirmed(confirmed) => confirmed.answer.index.map_or(Ok(()), |it| {
+                self.checks.watermarks.observe_watermark(it.ballot, it.decided)
+            }),
             Message::Heartbeat(beat) if beat.lease => {
                 self.checks.watermarks.observe_watermark(beat.ballot, beat.decided)
             }
@@ -571,7 +577,13 @@ impl World {
             let gained = sim_node.clock.wall_offset_max().saturating_sub(wall);
             Some(log_ahead.saturating_add(gained.max(0)))
         });
-        let Some(most) = measured.min() else { return };
+        // An unconfirmed outage may rest on any majority of the clocks.
+        let membership = process.node.leader.membership();
+        let others = membership.voters().len() - membership.quorum();
+        let mut measured = Vec::from_iter(measured);
+        measured.sort_unstable();
+        let ignored = if started.run().is_unconfirmed() { others } else { 0 };
+        let Some(&most) = measured.get(ignored) else { return };
         let ahead = ahead(started);
         let most = most.saturating_add(OUTAGE_ERROR_MICROS);
         if ahead > most {

@@ -162,6 +162,8 @@ pub(super) struct FaultProfile {
     pub(super) has_neighbours: bool,
     /// Reads rely on no lease, so any clock may stop for any time.
     pub(super) stops_clocks: bool,
+    /// Whether the first machine, and every second one after it, reports a hypervisor.
+    pub(super) is_first_virtual: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,
     /// Who holds read leases.
@@ -276,6 +278,7 @@ impl FaultProfile {
         profile.promise_bytes_max = local.pick(&[0, 0, 2_000, PROMISE_BYTES_MAX]);
         let released = Vec::from_iter(warlock_store::FEATURE_FLOOR..warlock_store::FEATURE_VERSION);
         profile.old_version = FeatureVersion::new(local.pick(&released));
+        profile.is_first_virtual = local.chance(500);
         profile.draw_holders(seed, options);
         profile.draw_regions(seed);
         if Random::new(seed ^ BLACKOUTS).chance(30) {
@@ -438,6 +441,7 @@ impl FaultProfile {
             workers: 1,
             has_neighbours: false,
             stops_clocks: options.stopped_clocks,
+            is_first_virtual: false,
             promise_bytes_max: PROMISE_BYTES_MAX,
             holders: Holders::default(),
             regions: Regions::default(),

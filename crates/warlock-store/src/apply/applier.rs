@@ -150,13 +150,7 @@ impl Applier {
         self.keyspace.state.lock_tally.changes.clear();
         self.keyspace.state.locking.work = 0;
         let delay = self.with_postponed_renewals(Delay { has_new_master, ..delay });
-        if has_new_master && etcd::resume_leases(&mut self.keyspace, &self.locks, last.log_time_us)
-        {
-            self.locks = LockSummary::of(&self.keyspace);
-        }
-        if locks::weigh_delay(&mut self.keyspace, &self.locks, last.log_time_us, delay) {
-            self.locks = LockSummary::of(&self.keyspace);
-        }
+        self.spare_leases(&stamp, last.log_time_us, delay);
         if has_stepped {
             // Keys that expire at a date do so at another log time.
             (0..TABLES).for_each(|db| self.keyspace.shared.publish_stats(db, &self.keyspace.state));
@@ -182,6 +176,20 @@ impl Applier {
         self.keyspace.state.locking.work = 0;
         self.keyspace.state.clients.find_unsettled(self.keyspace.shared.hasher());
         self.budget = BatchBudget::new(&self.keyspace.state);
+    }
+
+    /// Keeps the leases that nobody could renew since the batch at `last_us`.
+    fn spare_leases(&mut self, stamp: &Stamp, last_us: u64, delay: Delay) {
+        let (keyspace, summary) = (&mut self.keyspace, &mut self.locks);
+        if stamp.follows_unconfirmed_outage && locks::excuse_outage(keyspace, summary, last_us) {
+            *summary = LockSummary::of(keyspace);
+        }
+        if stamp.has_new_master && etcd::resume_leases(keyspace, summary, last_us) {
+            *summary = LockSummary::of(keyspace);
+        }
+        if locks::weigh_delay(keyspace, summary, last_us, delay) {
+            *summary = LockSummary::of(keyspace);
+        }
     }
 
     /// A postponed renewal has waited for the log too.

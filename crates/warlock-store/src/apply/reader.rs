@@ -22,7 +22,9 @@ use warlock_keyspace::keyspace::pending::Outlook;
 use warlock_keyspace::keyspace::prefetch;
 use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
 use warlock_keyspace::keyspace::scope::Scope;
-use warlock_keyspace::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
+use warlock_keyspace::keyspace::settings::{
+    ClockFreeReads, MODULE_COMMANDS, ModuleCommands, Settings,
+};
 use warlock_keyspace::keyspace::shared::memory_use::MemoryUse;
 use warlock_keyspace::keyspace::shared::{Security, Shared};
 use warlock_keyspace::keyspace::state::Checkpoint;
@@ -293,11 +295,11 @@ impl Reader {
         read(&self.shared.settings.read())
     }
 
-    /// Whether reads may rely on a lease, and so on clocks. Otherwise the log confirms them (L7).
+    /// Whether reads may rely on clocks (L7).
     #[must_use]
     #[inline]
-    pub fn trusts_clocks(&self) -> bool {
-        !self.shared.clock_free_reads.load(Ordering::Acquire)
+    pub fn clock_free_reads(&self) -> ClockFreeReads {
+        self.shared.clock_free_reads()
     }
 
     /// Whether the feature is in force.

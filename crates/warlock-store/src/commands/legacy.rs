@@ -7,6 +7,7 @@
 
 use warlock_data::base::version::{Feature, Version};
 use warlock_keyspace::features::scripts::Dialect;
+use warlock_keyspace::keyspace::settings::ClockFreeReads;
 use warlock_rdb::Formats;
 use warlock_resp::Request;
 
@@ -26,7 +27,7 @@ struct Differences {
     missing_commands: &'static [&'static str],
     /// Directives that it lacks, by their first word.
     missing_directives: &'static [&'static str],
-    /// Cluster settings, eviction policies and notifications that it lacks.
+    /// Cluster settings, and values of them, that it lacks.
     missing_settings: &'static [&'static str],
     /// Commands that take exactly so many words, and more in later versions.
     lengths: &'static [(&'static str, u8)],
@@ -125,7 +126,7 @@ static EARLIER: &[Differences] = &[
         version: 5,
         missing_commands: &[],
         missing_directives: &[],
-        missing_settings: &[],
+        missing_settings: &[ClockFreeReads::LEASED],
         lengths: &[],
         summaries: &[],
     },

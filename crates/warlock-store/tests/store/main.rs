@@ -20,6 +20,7 @@ mod model;
 mod objects;
 mod offers;
 mod oracle;
+mod outages;
 mod postponed;
 mod readers;
 mod replay;

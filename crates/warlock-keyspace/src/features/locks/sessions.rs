@@ -131,6 +131,13 @@ impl Sessions<'_, '_> {
         self.renew(id, session).map(|()| true)
     }
 
+    /// Has a stored session end so much later.
+    pub(super) fn postpone(&mut self, id: u64, mut session: Session, span_ms: u64) -> Outcome {
+        let old_ms = session.due_ms();
+        session.deadline_ms = session.deadline_ms.saturating_add(span_ms);
+        self.put(id, Some(old_ms), &session)
+    }
+
     pub(super) fn count(&mut self) -> Outcome<u64> {
         self.locks.records().count(&[INDEX])
     }

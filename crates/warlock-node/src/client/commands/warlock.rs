@@ -19,6 +19,7 @@ use super::row::{Function, Kind, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
 use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
+use crate::api::read_proof::ReadProof;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
 use crate::status::{EtcdStatus, LimitUse, MembershipFacts, MemoryStatus, RollbackStatus, Status};
@@ -149,6 +150,7 @@ fn status(call: &mut Call<'_>) -> Outcome {
             etcd,
             etcd_request_bytes_max,
             has_gateway: call.node.shared.counters.activity.gateway.get().is_some(),
+            reads: call.node.shared.master_read_proof(),
             rollback,
             warnings,
             certificates,
@@ -170,6 +172,8 @@ struct StatusReply {
     etcd_request_bytes_max: Option<usize>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_gateway: bool,
+    /// What reads rest on while this node is the master.
+    reads: ReadProof,
     #[serde(skip_serializing_if = "Option::is_none")]
     rollback: Option<RollbackStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -167,9 +167,8 @@ impl<C: Connections> Courier<'_, C> {
         let time = format!("+{}.{:06} ", us / 1_000_000, us % 1_000_000);
         let line = &[time.as_bytes(), text, b"\r\n"].concat();
         let Turn { front, shared, held_lines, read_indexes, .. } = &mut *self.turn;
-        let is_leased = || shared.lease.held(|| front.now()).is_some();
         let is_certain =
-            || (shared.store.trusts_clocks() && is_leased()) || !shared.store.access().has_users();
+            || shared.reads_under_lease(|| front.now()) || !shared.store.access().has_users();
         if held_lines.is_empty() && is_certain() {
             self.show(line);
         } else if !held_lines.push(read_indexes.want_next(), line) {

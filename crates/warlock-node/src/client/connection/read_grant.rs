@@ -128,11 +128,9 @@ impl ReadGrant {
             ReadLevel::Any => true,
         };
         let (basis, outlook) = match self.stage {
-            Stage::Idle if !shared.store.trusts_clocks() => {
+            Stage::Idle if shared.reads_under_lease(|| front.now()) => (Basis::MasterLease, None),
+            Stage::Idle if !shared.allows_trust_in_clocks() => {
                 (level == ReadLevel::Any).then_some((Basis::Staleness, None))?
-            }
-            Stage::Idle if shared.lease.held(|| front.now()).is_some() => {
-                (Basis::MasterLease, None)
             }
             Stage::Idle if may_be_stale() => (Basis::Staleness, None),
             // Whatever was revealed while the lease lasted is applied or pending by now.

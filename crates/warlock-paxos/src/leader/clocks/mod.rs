@@ -4,9 +4,11 @@
 //!
 //! # Downtime
 //!
-//! If no node of the electing majority knows the log time, the new master continues from the last
-//! time in the log, unless every voter can tell how long the outage was. A missing voter may have
-//! kept running, and its locks must not expire because two others returned with wrong clocks.
+//! If no node of the electing majority knows the log time, the new master measures the outage by
+//! the slowest of at least a majority's wall clocks. A missing voter may have kept running, and its
+//! locks must not expire because two others returned with wrong clocks. So unless every voter has
+//! measured the outage, the master marks its run as *unconfirmed*, and the state machine gives the
+//! time back to locks and sessions. Later masters repeat the mark until a batch carries it.
 //!
 //! Each node stores the offset between its wall clock and log time in its `identity` file whenever
 //! that changes by 0.1 s, and derives log time from it after an outage. A clock that was
@@ -16,8 +18,8 @@
 //! # Runs
 //!
 //! An offset older than the end of the log misses the periods in which log time fell behind, and
-//! the clock may have been set since. Log time is therefore divided into *runs*, and downtime
-//! counts only if all offsets belong to the last one. This also keeps a node that ran on in a
+//! the clock may have been set since. Log time is therefore divided into *runs*, and only
+//! the offsets of the last one measure downtime. This also keeps a node that ran on in a
 //! partition from reporting an outdated time.
 //!
 //! Each master starts a run, and another when it loses a voter or a voter cannot store its offset.
@@ -53,6 +55,8 @@ pub(super) struct Clocks {
     absent: BTreeSet<NodeId>,
     /// The earliest log time at which a key expires.
     expiry: Option<LogTime>,
+    /// The state machine gives an unconfirmed outage back, so such an outage may count.
+    counts_unconfirmed: bool,
 }
 
 impl Clocks {
@@ -66,11 +70,16 @@ impl Clocks {
             estimate: None,
             absent: BTreeSet::new(),
             expiry: None,
+            counts_unconfirmed: false,
         }
     }
 
     pub(super) const fn note_recorded(&mut self, is_recording: bool) {
         self.is_recording = is_recording;
+    }
+
+    pub(super) const fn count_unconfirmed(&mut self) {
+        self.counts_unconfirmed = true;
     }
 
     pub(super) const fn note_expiry(&mut self, expiry: Option<LogTime>) {
@@ -115,9 +124,8 @@ impl Clocks {
 
     /// Begins the run of the master with `ballot`, and returns whether it did so now.
     ///
-    /// If no node of the quorum knew a running log clock, it restarts from the applied log. The
-    /// outage counts only if all voters report their wall clocks: an unreachable voter may have
-    /// kept running, and then there was no outage.
+    /// If no node of the quorum knew a running log clock, it restarts from the applied log and
+    /// the length of the outage.
     pub(super) fn begin_run(
         &mut self,
         now: Instant,
@@ -125,16 +133,17 @@ impl Clocks {
         membership: &Membership,
         out: &mut Outputs,
     ) -> bool {
-        let own = Run::of(ballot);
+        let (own, stopped) = (Run::of(ballot), self.log.applied());
         match self.log.run() {
             Some(run) if run >= own => return false,
-            Some(_) => self.log.begin_run(own),
+            Some(run) => self.log.begin_run(own.marked(run.is_unconfirmed_since(stopped.run()))),
             None if !self.walls.are_known(membership) => return false,
             None => {
-                let stopped = self.log.applied();
                 let date = self.walls.agreed(now, membership, stopped.date_micros());
-                let log_time = self.walls.log_time(now, membership, stopped.run());
-                let started = self.log.start(now, own, date, log_time);
+                let estimate = self.walls.log_time(now, membership, stopped.run());
+                let estimate = estimate.filter(|it| it.is_confirmed || self.counts_unconfirmed);
+                let own = own.marked(estimate.is_some_and(|it| !it.is_confirmed));
+                let started = self.log.start(now, own, date, estimate.map(|it| it.micros));
                 assert!(
                     started.micros() >= stopped.micros(),
                     "log time falls from {stopped} to {started}"
@@ -193,16 +202,17 @@ impl Clocks {
         }
     }
 
-    /// Whether an idle log needs a batch: when a key is due or the date was corrected. It also
-    /// needs one now and then while keys have a TTL, because after a restart of all nodes their
-    /// time may resume from the last batch.
+    /// Whether an idle log needs a batch: when a key is due, the date was corrected, or locks must
+    /// get an outage back. It also needs one now and then while keys have a TTL, because after a
+    /// restart of all nodes their time may resume from the last batch.
     pub(super) fn needs_batch(&self, now: Instant) -> bool {
         // The expiry stays due while a batch has left expired keys for the next one.
         let is_due = self.log.now(now).zip(self.expiry).is_some_and(|(time, expiry)| {
             let idle_until = self.log.applied().micros().saturating_add(IDLE_MICROS_MAX);
             expiry.micros().min(idle_until) <= time.micros()
         });
-        is_due || self.log.has_corrected_date(now)
+        let owes_time = |run: Run| run.is_unconfirmed_since(self.log.applied().run());
+        is_due || self.log.has_corrected_date(now) || self.log.run().is_some_and(owes_time)
     }
 
     /// The wall clock reading for heartbeats. It is withheld while the disk does not record it,

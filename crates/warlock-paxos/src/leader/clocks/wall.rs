@@ -18,6 +18,14 @@ pub(super) struct WallClocks {
     shown: BTreeMap<NodeId, Option<(LogTime, Instant)>>,
 }
 
+/// The log time after an outage, as the wall clocks have measured it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Estimate {
+    pub(super) micros: u64,
+    /// Every voter has measured it, so none can have kept running.
+    pub(super) is_confirmed: bool,
+}
+
 impl WallClocks {
     /// Records the wall clock of `node`, with the log time that it implies.
     pub(super) fn note(&mut self, now: Instant, node: NodeId, shown: LogTime) {
@@ -61,20 +69,26 @@ impl WallClocks {
         reached.map_or(date, |(_, at)| date.max(*at))
     }
 
-    /// The lowest log time that any voter's wall clock implies, if it is known for all voters.
-    /// `run` is that of the newest batch.
+    /// The lowest log time that any voter's wall clock implies, if it is known for a quorum. `run`
+    /// is that of the newest batch.
     ///
     /// Each wall clock counts from its own reading in the last run, because it may have been wrong
     /// and corrected since. A voter that missed that run does not count: it would charge an earlier
     /// outage to keys that were written after it.
-    pub(super) fn log_time(&self, now: Instant, membership: &Membership, run: Run) -> Option<u64> {
+    pub(super) fn log_time(
+        &self,
+        now: Instant,
+        membership: &Membership,
+        run: Run,
+    ) -> Option<Estimate> {
         let last = self.readings(now, membership).map(LogTime::run).fold(run, Run::max);
         let has_seen = |shown: &LogTime| shown.run() == last || mutant!(OutagesCountTwice);
         let readings = self.readings(now, membership).filter(has_seen);
         let log_times: Vec<u64> = readings.map(LogTime::micros).collect();
-        let all = membership.voters().len();
-        let enough = if mutant!(QuorumKnowsTime) { membership.quorum() } else { all };
-        log_times.iter().copied().min().filter(|_| log_times.len() >= enough)
+        let is_known = log_times.len() >= membership.quorum() || mutant!(OneClockKnowsTime);
+        let micros = log_times.iter().copied().min().filter(|_| is_known)?;
+        let has_all = log_times.len() == membership.voters().len() || mutant!(QuorumConfirmsOutage);
+        Some(Estimate { micros, is_confirmed: has_all && !last.is_unconfirmed_since(run) })
     }
 
     /// The readings of the voters whose clocks have been set.
@@ -88,7 +102,7 @@ impl WallClocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::View;
+    use crate::base::{Ballot, View};
 
     const NOW: Instant = Instant::from_nanos(77_000);
     const TRUTH: u64 = 1_800_000_000_000_000;
@@ -122,25 +136,30 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_has_a_length_only_if_nobody_may_have_gone_on() {
-        let membership = Membership::new(View::new(1), (1..=3).map(NodeId::new));
-        let mut clocks = WallClocks::default();
-        for (node, log) in [(1, 20), (2, 30)] {
-            clocks.note(NOW, NodeId::new(node), LogTime::from_micros(log).dated(TRUTH));
-            assert_eq!(clocks.log_time(NOW, &membership, Run::NONE), None);
+    fn an_outage_lasts_as_long_as_the_slowest_clock_of_a_majority_says() {
+        let later = Run::of(Ballot { view: View::new(1), round: 2, node: NodeId::new(1) });
+        let (first, marked) = (Run::NONE, later.marked(true));
+        for (logged, shown, expected) in [
+            (first, &[(20, first)][..], None),
+            (first, &[(20, first), (YEAR, first)], Some((20, false))),
+            (first, &[(20, first), (30, first), (10, first)], Some((10, true))),
+            // A voter that has missed the last run knows only the sum of several outages.
+            (later, &[(20, later), (30, later), (10, first)], Some((20, false))),
+            (first, &[(20, later), (30, first), (10, first)], None),
+            (later, &[(20, first), (30, first), (10, first)], None),
+            // These readings include an outage that no batch has given back to the locks.
+            (first, &[(20, marked); 3], Some((20, false))),
+            (marked, &[(20, marked); 3], Some((20, true))),
+        ] {
+            let mut clocks = WallClocks::default();
+            for (node, &(log, run)) in (1..).zip(shown) {
+                let shown = LogTime::from_micros(log).dated(TRUTH).in_run(run);
+                clocks.note(NOW, NodeId::new(node), shown);
+            }
+            let membership = Membership::new(View::new(1), (1..=3).map(NodeId::new));
+            let found = clocks.log_time(NOW, &membership, logged);
+            assert_eq!(found.map(|it| (it.micros, it.is_confirmed)), expected, "{shown:?}");
         }
-        // The other clocks were behind while the log clock ran, and have been corrected since.
-        clocks.note(NOW, NodeId::new(3), LogTime::from_micros(10).dated(TRUTH + YEAR));
-        assert_eq!(clocks.log_time(NOW, &membership, Run::NONE), Some(10));
-        // One voter has missed an outage that did not count, and knows only the sum of both
-        // outages.
-        let run = Run { part: 1, ..Run::NONE };
-        for (node, run) in [(1, run), (2, run), (3, Run::NONE)] {
-            let shown = LogTime::from_micros(10).dated(TRUTH).in_run(run);
-            clocks.note(NOW, NodeId::new(node), shown);
-        }
-        assert_eq!(clocks.log_time(NOW, &membership, run), None);
-        assert_eq!(clocks.log_time(NOW, &membership, Run::NONE), None, "nothing was written since");
     }
 
     #[test]

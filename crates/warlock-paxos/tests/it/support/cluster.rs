@@ -424,7 +424,10 @@ impl Cluster {
         self.hosts[index].reads.insert(ticket, self.checker.acknowledged());
         self.with(index, |node, now, _| {
             let deadline = now.after(Span::from_nanos(patience));
-            node.with_replica(|replica, out| replica.handle_read(now, ticket, deadline, None, out));
+            node.with_replica(|replica, out| match ticket % 2 {
+                0 => replica.handle_read(now, ticket, deadline, None, out),
+                _ => replica.handle_confirmed_read(now, ticket, deadline, out),
+            });
         });
     }
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ack, Ballot, Batch, Claim, Decision, Declined, Fault, FeatureVersion,
-    HandOver, Heartbeat, Holder, Holding, InForce, Incarnation, Instant, Leader, LeaderState,
-    Learn, Learned, LeaseLengths, LogTime, Membership, MembershipRecord, Memory, Message, Named,
-    Node, NodeEffect, NodeId, NodeState, Notice, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView,
-    PValue, Proposal, Propose, ReadIndex, ReadIndexed, ReadLease, Reconfiguration, Release, Remind,
-    Reminded, Replica, ReplicaState, Shortage, Slot, SlotRange, SnapshotChunk, SnapshotFetch, Span,
-    Stamp, Standing, Timing, View, decode, encode,
+    Acceptor, AcceptorState, Ack, Ballot, Batch, Claim, Confirm, Confirmed, Decision, Declined,
+    Fault, FeatureVersion, HandOver, Heartbeat, Holder, Holding, InForce, Incarnation, Instant,
+    Leader, LeaderState, Learn, Learned, LeaseLengths, LogTime, Membership, MembershipRecord,
+    Memory, Message, Named, Node, NodeEffect, NodeId, NodeState, Notice, Origin, P1a, P1b, P2a,
+    P2aView, P2b, P2bView, PValue, Poll, Polled, Proposal, Propose, ReadIndex, ReadIndexed,
+    ReadLease, Reconfiguration, Release, Remind, Reminded, Replica, ReplicaState, Shortage, Slot,
+    SlotRange, SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Timing, View, decode, encode,
 };
 
 use super::random::Random;
@@ -148,6 +148,20 @@ impl Liar<'_> {
         }
     }
 
+    fn about_reads(&mut self) -> Message {
+        let ask = self.read_index();
+        let index = self.flag().then(|| Decision { ballot: self.ballot(), decided: self.slot() });
+        let answer = ReadIndexed { ask, index, applied: self.slot() };
+        match self.random.index(6) {
+            0 => Message::ReadIndex(ask),
+            1 => Message::ReadIndexed(answer),
+            2 => Message::Confirm(Confirm { ask, needs_quorum: self.flag() }),
+            3 => Message::Confirmed(Confirmed { answer, witnesses: vec![self.node()] }.into()),
+            4 => Message::Poll(Poll { id: ask.id }),
+            _ => Message::Polled(Polled { id: ask.id, promised: self.ballot() }),
+        }
+    }
+
     fn read_index(&mut self) -> ReadIndex {
         ReadIndex { asker: self.node(), id: self.number() }
     }
@@ -249,14 +263,7 @@ impl Liar<'_> {
                 decided: self.slot(),
                 snapshot: self.flag().then(|| self.slot()),
             }),
-            16 => Message::ReadIndex(self.read_index()),
-            17 => Message::ReadIndexed(ReadIndexed {
-                ask: self.read_index(),
-                index: self
-                    .flag()
-                    .then(|| Decision { ballot: self.ballot(), decided: self.slot() }),
-                applied: self.slot(),
-            }),
+            16 | 17 => self.about_reads(),
             18 if self.flag() => Message::Release(Release { ballot: self.ballot() }),
             18 => Message::HandOver(HandOver { ballot: self.ballot() }),
             19 if self.flag() => {

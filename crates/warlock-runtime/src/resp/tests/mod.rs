@@ -177,7 +177,8 @@ impl Node {
         let (mut applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
         applier.begin_batch(1, 0, 1);
         applier.end_batch();
-        let shared = Arc::new(Shared::new(reader, status(Some(1))));
+        let shared =
+            Arc::new(Shared { can_clock_stop: false, ..Shared::new(reader, status(Some(1))) });
         shared.recovered.store(true, Ordering::Relaxed);
         let listener = TcpListener::bind(free_address().unwrap()).unwrap();
         let listener = Listeners::new(vec![listener], unix).unwrap();

@@ -2,6 +2,7 @@
 
 use warlock_node::ToLeader;
 use warlock_paxos::{NodeId, mutant};
+use warlock_store::Feature;
 
 use super::super::World;
 use super::super::clock::TRUE_RATE;
@@ -165,14 +166,13 @@ impl World {
         self.freeze_for(index, longest);
     }
 
-    /// Freezes the master, or else this node, for up to eight leases. A node that still relies on
-    /// leases is asked to set `clock-free-reads` instead (L7).
+    /// Freezes the master, or else this node, for up to eight leases (L7). A node that has applied
+    /// no batch is spared: it does not know yet that reads need a quorum.
     fn freeze_master(&mut self, other: NodeIndex) {
         let index = self.serving().filter(|_| self.random.chance(700)).unwrap_or(other);
-        match self.nodes[index].process.as_ref().map(|it| it.shared.store.trusts_clocks()) {
-            Some(true) => self.configure(index, "clock-free-reads", "yes"),
-            Some(false) => self.freeze_for(index, Self::TIMING.lease().nanos() * 8),
-            None => {}
+        let process = self.nodes[index].process.as_ref();
+        if process.is_some_and(|it| it.shared.store.has(Feature::ConfirmedReads)) {
+            self.freeze_for(index, Self::TIMING.lease().nanos() * 8);
         }
     }
 

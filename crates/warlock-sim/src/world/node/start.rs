@@ -123,7 +123,10 @@ impl World {
         starts.enter(now, &membership);
         self.nodes[index].incarnation = identity.incarnation();
         self.nodes[index].trust.lost_power = false;
-        let shared = Arc::new(Shared::new(reader, status));
+        // Half of the machines are virtual, unless all clocks stop.
+        let can_clock_stop =
+            self.profile.stops_clocks || index.is_multiple_of(2) == self.profile.is_first_virtual;
+        let shared = Arc::new(Shared { can_clock_stop, ..Shared::new(reader, status) });
         let limits = client_limits(options.long_command);
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
         let ballot = roles.leader.ballot;

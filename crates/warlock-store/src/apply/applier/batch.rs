@@ -45,6 +45,8 @@ pub struct Stamp {
     pub master: u16,
     /// This is the first batch of that master.
     pub has_new_master: bool,
+    /// The time since the last batch includes an outage that not every voter has confirmed.
+    pub follows_unconfirmed_outage: bool,
 }
 
 /// The entries that one node has sent to the log together.

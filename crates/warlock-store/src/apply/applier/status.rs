@@ -1,7 +1,7 @@
 //! What the host can ask the applier about the state.
 
 use warlock_data::base::deadline::Clock;
-use warlock_data::base::limits::{ETCD_LEASED_MANY, ETCD_OUTAGE_US};
+use warlock_data::base::limits::{ETCD_LEASED_MANY, ETCD_OUTAGE_US, LOCKS};
 use warlock_keyspace::features::feeds;
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::clients::Clients;
@@ -67,7 +67,9 @@ impl Applier {
         let State { clients, clock, etcd, quotas, .. } = &self.keyspace.state;
         let may_end_large_lease = etcd.counts.leased_keys > ETCD_LEASED_MANY
             && self.locks.first_due_us.is_some_and(|us| us <= time_us);
-        let may_restart_many_leases = etcd.counts.leases > ETCD_LEASED_MANY
+        let records = self.keyspace.state.stats.databases[LOCKS].keys;
+        // After an outage, a batch may change the deadline of every lock, session and lease.
+        let may_restart_many_leases = records.max(etcd.counts.leases) > ETCD_LEASED_MANY
             && time_us.saturating_sub(clock.log_time_us) >= ETCD_OUTAGE_US;
         let mut spans = RequestSpans::default();
         clients.is_crowded(self.locks.counts.waiting)

@@ -47,6 +47,12 @@ impl Applier {
         self.upcoming.stamp.has_new_master = true;
     }
 
+    /// Makes the next batch the first of a master that began after an unconfirmed outage.
+    pub const fn note_unconfirmed_outage(&mut self) {
+        self.upcoming.stamp.has_new_master = true;
+        self.upcoming.stamp.follows_unconfirmed_outage = true;
+    }
+
     pub const fn note_waiting(&mut self, oldest_us: Option<u64>, is_full: bool) {
         let delay = &mut self.upcoming.delay;
         (delay.oldest_us, delay.is_full, delay.is_timed) = (oldest_us, is_full, true);
@@ -67,6 +73,7 @@ impl Applier {
     pub fn begin_batch(&mut self, slot: u64, log_time_us: u64, seed: u64) {
         let stamp = Stamp { slot, log_time_us, seed, ..self.upcoming.stamp };
         self.upcoming.stamp.has_new_master = false;
+        self.upcoming.stamp.follows_unconfirmed_outage = false;
         let delay = std::mem::take(&mut self.upcoming.delay);
         self.begin(stamp, delay);
     }

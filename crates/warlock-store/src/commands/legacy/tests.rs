@@ -131,8 +131,8 @@ fn every_difference_names_something_that_exists() {
         }
         for name in differences.missing_settings {
             let is_policy = Policy::parse(name.as_bytes()).is_ok();
-            let is_event = *name == "overwritten";
-            assert!(is_policy || is_event || crate::Settings::NAMES.contains(name), "{name}");
+            let is_value = ["overwritten", ClockFreeReads::LEASED].contains(name);
+            assert!(is_policy || is_value || crate::Settings::NAMES.contains(name), "{name}");
         }
     }
     assert_eq!(EARLIER.len(), FEATURE_VERSION as usize);

@@ -1,10 +1,11 @@
 //! Finds the parameters and knobs of `CONFIG` by name or pattern.
 
 use warlock_resp::Request;
-use warlock_store::{Pattern, Settings};
+use warlock_store::{ClockFreeReads, Pattern, Settings};
 
 use super::knobs::{KNOBS, Knob};
 use super::parameters::{ALIASES, Change, PARAMETERS, Parameter};
+use super::set::knows_auto_reads;
 use crate::client::commands::call::NodeView;
 
 /// What a name stands for.
@@ -37,8 +38,11 @@ impl Entry {
                 node.settings().lease_ms().unwrap_or(in_force).to_string()
             }
             Self::Parameter((name, _, Change::Cluster)) => {
-                let local = changed.filter(|_| !store.has_setting(name));
-                local.unwrap_or_else(|| node.settings().get(name))
+                let mut settings = node.settings();
+                if settings.clock_free_reads == ClockFreeReads::Auto && !knows_auto_reads(node) {
+                    settings.clock_free_reads = ClockFreeReads::No;
+                }
+                settings.get(name)
             }
             Self::Parameter((name, _, Change::Security)) => {
                 node.access().policy.get(name).to_owned()

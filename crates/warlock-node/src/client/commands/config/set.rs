@@ -2,7 +2,7 @@
 
 use warlock_paxos::{Slot, Span};
 use warlock_resp::{ReplyWriter, units};
-use warlock_store::{Settings, access};
+use warlock_store::{ClockFreeReads, Settings, access};
 
 use super::knobs::Knob;
 use super::local::Adjustment;
@@ -159,6 +159,10 @@ impl Plan {
             }
             Change::Cluster if has_setting(node, name) => {
                 self.add_setting(name, value).map_err(|why| refusal(name, why))?;
+                let reads = &mut self.settings.clock_free_reads;
+                if *reads == ClockFreeReads::No && !knows_auto_reads(node) {
+                    *reads = ClockFreeReads::Auto;
+                }
                 if self.settings.has_only(|value| has_setting(node, value)) {
                     return Ok(());
                 }
@@ -199,6 +203,11 @@ impl Plan {
 fn has_setting(node: NodeView<'_>, name: &str) -> bool {
     let store = &node.shared.store;
     store.has_setting(name) || store.next_slot() <= Slot::FIRST.position()
+}
+
+/// Before its feature version, `auto` of `clock-free-reads` acts as `no`, and is called that.
+pub(super) fn knows_auto_reads(node: NodeView<'_>) -> bool {
+    has_setting(node, ClockFreeReads::LEASED)
 }
 
 fn is_same(value: &[u8], current: &str) -> bool {

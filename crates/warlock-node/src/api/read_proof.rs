@@ -1,0 +1,66 @@
+//! What a linearizable read on this node rests on.
+
+use serde::Serialize;
+use warlock_store::{ClockFreeReads, Feature, Reader};
+
+/// The proof that a node's state has every acknowledged write. Its JSON form is a public interface.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ReadProof {
+    /// The master's lease, and so its clock (L3).
+    Lease,
+    /// The answers of a quorum, from memory (L7).
+    Quorum,
+    /// An empty entry in the log. It stands in for `Quorum` until every member supports that.
+    Log,
+}
+
+impl ReadProof {
+    /// The proof for a read that asks other nodes.
+    #[inline]
+    pub(crate) fn of_request(store: &Reader) -> Self {
+        match (store.clock_free_reads(), store.has(Feature::ConfirmedReads)) {
+            (ClockFreeReads::No, _) | (ClockFreeReads::Auto, false) => Self::Lease,
+            (ClockFreeReads::Yes, false) => Self::Log,
+            (ClockFreeReads::Yes | ClockFreeReads::Auto, true) => Self::Quorum,
+        }
+    }
+
+    /// The proof for a read on the master, on a machine whose clock `can_stop` or not.
+    #[inline]
+    pub(crate) fn on_master(store: &Reader, can_stop: bool) -> Self {
+        let is_trusted = store.clock_free_reads() == ClockFreeReads::Auto && !can_stop;
+        if is_trusted { Self::Lease } else { Self::of_request(store) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_store::conformance::Replica;
+    use warlock_store::entry::{Head, Kind};
+    use warlock_store::{Directive, FEATURE_FLOOR, FEATURE_VERSION, Settings};
+
+    use super::ReadProof::{self, Lease, Log, Quorum};
+
+    #[test]
+    fn only_a_master_whose_clock_cannot_stop_trusts_its_lease_by_default() {
+        // On a physical master, on a virtual one, and on a follower.
+        for (version, value, expected) in [
+            (FEATURE_VERSION, "auto", [Lease, Quorum, Quorum]),
+            (FEATURE_VERSION, "yes", [Quorum; 3]),
+            (FEATURE_VERSION, "no", [Lease; 3]),
+            (FEATURE_FLOOR, "auto", [Lease; 3]),
+            (FEATURE_FLOOR, "yes", [Log; 3]),
+        ] {
+            let (mut replica, mut settings) =
+                (Replica::new(warlock_store::new(1)), Settings::default());
+            replica.applier.request_feature_version(version);
+            settings.set("clock-free-reads", value.as_bytes()).unwrap();
+            let change = settings.encode(["clock-free-reads"].into_iter());
+            replica.apply_entry(Head::of(Kind::Directive), &Directive::Configure(&change).words());
+            let store = &replica.reader;
+            let [physical, of_vm] = [false, true].map(|it| ReadProof::on_master(store, it));
+            assert_eq!([physical, of_vm, ReadProof::of_request(store)], expected, "{value}");
+        }
+    }
+}
