@@ -1,5 +1,7 @@
 //! Every limit holds at its value and bites one past it.
 
+use std::io::ErrorKind;
+
 use warlock_node::client::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
 
 use super::*;
@@ -277,7 +279,11 @@ fn unfinished_requests_have_a_budget_and_the_largest_goes_first() {
     let begin = |length: usize| {
         let mut client = node.client();
         client.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${length}\r\n"));
-        client.send("x".repeat(length - 1));
+        // The node may make room by closing this connection while it still sends.
+        if let Err(error) = client.stream.write_all("x".repeat(length - 1).as_bytes()) {
+            let kind = error.kind();
+            assert!(matches!(kind, ErrorKind::ConnectionReset | ErrorKind::BrokenPipe), "{error}");
+        }
         client
     };
     let mut small = begin(KIB);
