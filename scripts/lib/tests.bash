@@ -10,7 +10,7 @@ source scripts/lib/queue.bash
 readonly QUICK=(
     manual::sessions::
     releases::{data::a_released_directory_opens_on_its,interfaces::every_released_reply,layout::}
-    clients::{any_node,conversations,discovery,moving,protocol}::
+    clients::{any_node,conversations,discovery,protocol}::
     clients::blocking::the_clients_of_a_dead_master
     clients::expiry::a_key_expires_on_every_node
     clients::libraries::redis_cli_

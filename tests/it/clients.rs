@@ -15,7 +15,6 @@ mod largest;
 mod libraries;
 mod locking;
 mod logins;
-mod moving;
 mod one_server;
 mod protocol;
 mod rust;

@@ -30,6 +30,12 @@ function countSends(client) {
   return () => trace.filter((line) => line.includes("to send command to")).length;
 }
 
+// Outside Sentinel mode, node-redis repeats no command whose node has closed or is starting.
+function isExpected(error) {
+  if (library !== "node-redis" || mode === "sentinel") return false;
+  return existsSync("restarts") && !(error instanceof assert.AssertionError);
+}
+
 async function main() {
   const client = make();
   // They may tell of a connection that ends, and connect again. What counts is a failed command.
@@ -37,23 +43,28 @@ async function main() {
   if (library === "node-redis") await client.connect();
   await client.get(mode);
   const sends = countSends(client);
-  let [count, errors, longest] = [0, 0, 0];
+  let [count, errors, unexpected, longest] = [0, 0, 0, 0];
+  // A command that has failed may have been executed.
+  let failed = 0;
   while (!existsSync("stop")) {
     const began = performance.now();
     try {
       const before = count;
       count = await client.incr(mode);
-      const most = sends?.() ?? before + 1;
+      const most = sends?.() ?? before + 1 + failed;
+      failed = 0;
       assert.ok(before < count && count <= most, `${count} after ${before}, at most ${most}`);
     } catch (error) {
       console.log(`${mode}: ${error.constructor.name}: ${error.message}`);
       errors += 1;
+      failed += 1;
+      if (!isExpected(error)) unexpected += 1;
     }
     longest = Math.max(longest, performance.now() - began);
     await pause(5);
   }
   console.log(`result: ${mode} ${errors} errors in ${count}, longest ${Math.round(longest)} ms`);
-  process.exit(errors > 0 ? 1 : 0);
+  process.exit(unexpected > 0 ? 1 : 0);
 }
 
 main();

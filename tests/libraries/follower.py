@@ -28,5 +28,4 @@ while not os.path.exists("stop"):
     longest = max(longest, time.monotonic() - began)
     time.sleep(0.005)
 print(f"result: {mode} {errors} errors in {count}, longest {longest * 1000:.0f} ms", flush=True)
-# Without waiting for the timers that redis-py starts when it is told of a move.
-os._exit(errors > 0)
+sys.exit(errors > 0)

@@ -42,7 +42,10 @@ fn every_node_names_the_master_and_tells_of_the_next() {
     }
     await_push(&mut notified, "FAILED_OVER");
     cluster.node_mut(follower).terminate();
-    await_push(&mut notified, "MOVING");
+    // As in Redis, no push asks the client to move: its connection only closes.
+    while let Ok(push) = notified.receive() {
+        assert!(text(&push).contains("FAIL"), "{push:?}");
+    }
 }
 
 #[test]

@@ -165,15 +165,16 @@ fn refilling_the_backing_redis_does_not_report_stopping() {
 
 #[test]
 fn sigterm_during_a_restart_ends_the_process() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::builder().with_gateway().start();
     let follower = cluster.follower();
     let node = cluster.node_mut(follower);
-    // A client that was asked to move and stays keeps the old program running for a second.
-    let mut client = node.connect();
-    client.ok(&["HELLO", "3"]);
-    client.ok(&["CLIENT", "MAINT_NOTIFICATIONS", "ON"]);
+    // An unfinished request keeps the old program running for two seconds.
+    let (mut upload, headers) =
+        (node.gateway(), [("Expect", "100-continue"), ("Content-Length", "1")]);
+    upload.send("PUT", "/v1/keys/k", &headers, b"").unwrap();
+    upload.receive().unwrap().assert_status(100);
     eventually("the reset is accepted", || node.ask("RESET"));
-    client.receive().expect("MOVING is pushed");
+    node.await_log("stopping: transferring leadership");
     let finished = node.terminate();
     assert_eq!(finished.code, Some(0), "{}", finished.log);
 }

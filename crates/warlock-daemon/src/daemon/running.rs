@@ -167,7 +167,6 @@ impl Running {
             let _ = tokio::time::timeout(STOP_PATIENCE + distance, hand_overs.recv()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE + distance, succession(&router)).await;
-            let _ = tokio::time::timeout(STOP_PATIENCE, drain(&router, &shared)).await;
         }
         shared.lease.publish(None);
         // Role tasks still run meanwhile, so that commands already taken get their replies.
@@ -293,14 +292,6 @@ async fn end_of_silence(router: &Router) {
 async fn succession(router: &Router) {
     while !router.with_host(|host, _, _| host.is_succeeded()) {
         tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-}
-
-/// Returns when the clients that follow maintenance notifications have moved to other nodes.
-async fn drain(router: &Router, shared: &Shared) {
-    router.with_host(|host, _, out| host.drain(out));
-    while shared.notified.load(Ordering::Relaxed) > 0 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 

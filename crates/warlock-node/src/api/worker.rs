@@ -234,8 +234,6 @@ pub enum Maintenance {
     FailingOver(u64),
     /// There is one again.
     FailedOver(u64),
-    /// This node is about to end.
-    Moving,
 }
 
 /// Replies to the commands of [`WorkerRequest::Write`], in order for each connection.

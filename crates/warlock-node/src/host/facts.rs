@@ -237,10 +237,9 @@ impl Host {
         out.push(Effect::Control(Control::Members(membership)));
     }
 
-    /// Tells the clients and the owner that this node was removed from the cluster.
+    /// Tells the owner that this node was removed from the cluster.
     pub(super) fn retire(&mut self, now: Instant, out: &mut Vec<Effect>) {
         tracing::warn!("this node is not part of the membership any more");
-        self.drain(out);
         let reason = "this node was removed from the cluster, and ends".to_owned();
         self.note_misfit(now, Some(reason));
         self.propose(now, out);

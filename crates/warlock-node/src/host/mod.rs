@@ -45,7 +45,7 @@ use self::workers::Workers;
 use crate::api::notes::{Note, NoteKind};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::Shared;
-use crate::api::worker::{Answer, Maintenance, WorkerRequest};
+use crate::api::worker::{Answer, WorkerRequest};
 use crate::apply::liveness::{CUT_OFF, cancellation};
 use crate::apply::machine::Machine;
 use crate::apply::runner::BatchRunner;
@@ -337,11 +337,6 @@ impl Host {
         let is_outrun = self.saving().follow_log(log);
         self.shared.scheduler.set_brake(is_outrun);
         self.scheduling.grant(now, Occasion::Tick, out);
-    }
-
-    /// Asks the clients that accept maintenance notices to move to another node.
-    pub fn drain(&self, out: &mut Vec<Effect>) {
-        self.workers.notify(Maintenance::Moving, out);
     }
 
     /// Has an idle state machine [check its counts](warlock_store::Applier::assert_counts).

@@ -4,10 +4,8 @@
 pub(super) mod moves;
 mod plan;
 
-use std::time::{Duration, Instant};
-
 use serde_json::json;
-use warlock_client::{Client, Command, Value};
+use warlock_client::{Command, Value};
 use warlock_errors::ErrorCode;
 use warlock_node::status::MembershipFacts;
 
@@ -21,9 +19,6 @@ use crate::machine::unit::Unit;
 use crate::machine::{Machine, root_user};
 use crate::output::Output;
 use crate::output::failure::Failure;
-
-/// How long the clients of a leaving node have to move.
-const DRAIN_MAX: Duration = Duration::from_secs(1);
 
 const ROTATE: &str = "the disk of a removed node still has the cluster's secret and the key of its \
                       CA. Unless you erase it, run `warlock-admin secure rotate` and \
@@ -55,15 +50,11 @@ impl<'a> Change<'a> {
         let change = &["REMOVE", &node.to_string()];
         let is_master = self.operator.status().await?.master == Some(node);
         let confirmed = self.confirm(change).await?;
-        if !self.consent.dry_run {
-            if is_master {
-                // A master that may not leave keeps the leadership.
-                self.request(change, true, confirmed).await?;
-                self.operator.require_access_beyond(node).await?;
-                hand_over(&mut self.operator, None, node).await?;
-            }
+        if is_master && !self.consent.dry_run {
+            // A master that may not leave keeps the leadership.
             self.request(change, true, confirmed).await?;
-            self.drain(&leaving).await?;
+            self.operator.require_access_beyond(node).await?;
+            hand_over(&mut self.operator, None, node).await?;
         }
         self.carry_out(change, confirmed).await?;
         let machine = Machine::this();
@@ -217,18 +208,6 @@ impl<'a> Change<'a> {
         }
         let message = "no majority of the new voters would reach each other";
         Err(Failure::new(ErrorCode::VotersPartitioned, message))
-    }
-
-    /// Asks the clients of the `leaving` node to move, and gives them a moment to do so.
-    async fn drain(&self, leaving: &Client) -> Result<(), Failure> {
-        let end = Instant::now() + DRAIN_MAX;
-        // A node that does not respond can still be removed.
-        while matches!(leaving.call(&warlock("DRAIN")).await, Ok(Value::Integer(1..)))
-            && Instant::now() < end
-        {
-            self.operator.pause("clients are moving to other nodes").await?;
-        }
-        Ok(())
     }
 
     async fn await_view(&self, view: u64) -> Result<(), Failure> {

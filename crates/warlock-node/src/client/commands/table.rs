@@ -282,10 +282,10 @@ mod tests {
     }
 
     #[test]
-    fn every_name_that_the_store_reserves_has_a_row() {
+    fn every_name_that_the_store_reserves_has_a_row_unless_it_is_withdrawn() {
         let listed = with_subcommands(command_table());
-        for spec in with_subcommands(COMMANDS) {
-            assert!(listed.iter().any(|it| it.name == spec.name), "{}", spec.name);
-        }
+        let reserved = with_subcommands(COMMANDS).into_iter().map(|spec| spec.name);
+        let missing = reserved.filter(|name| listed.iter().all(|it| it.name != *name));
+        assert_eq!(Vec::from_iter(missing), ["warlock|drain"]);
     }
 }

@@ -9,7 +9,6 @@ mod secure;
 mod token;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use warlock_resp::decimal;
@@ -20,7 +19,6 @@ use super::server::request_snapshot;
 use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
 use crate::api::read_proof::ReadProof;
-use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
 use crate::status::{EtcdStatus, LimitUse, MembershipFacts, MemoryStatus, RollbackStatus, Status};
 
@@ -58,8 +56,6 @@ pub(super) const COMMANDS: &[Row] = &[
     operation("warlock|backup", -2, "Take a snapshot to be copied, or return a part of it")
         .usage("[slot offset]"),
     operation("warlock|reset", 2, "Have this node forget its data and get it from the others")
-        .kind(Kind::Diagnostic),
-    row("warlock|drain", 2, drain, "Ask the clients of this node to move, and count those told")
         .kind(Kind::Diagnostic),
     operation("warlock|upgrade", 3, "").usage("FINISH")
         .docs("0.2.0", "O(1)", "Put the newest feature version into force"),
@@ -214,11 +210,6 @@ fn ready(call: &mut Call<'_>) -> Outcome {
 
 fn snapshot(call: &mut Call<'_>) -> Outcome {
     request_snapshot(call, "OK")
-}
-
-fn drain(call: &mut Call<'_>) -> Outcome {
-    call.subscribers.broadcast(Bulletin::Maintenance(Maintenance::Moving));
-    call.integer(call.node.shared.notified.load(Ordering::Relaxed))
 }
 
 fn version(call: &mut Call<'_>) -> Outcome {

@@ -8,7 +8,7 @@ use super::pipeline::Pipeline;
 use super::pushes::Pushes;
 use super::recording::note_denial;
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery, WorkerRequest};
-use crate::client::commands::{NodeView, configure_node, maintenance_notice};
+use crate::client::commands::{configure_node, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
 use crate::client::worker::Turn;
 use crate::client::worker::tracked_keys::Gathered;
@@ -273,12 +273,9 @@ impl<C: Connections> Courier<'_, C> {
                 }
             }
             Bulletin::Maintenance(notice) => {
-                let node = NodeView::of(self.turn);
-                let pushes =
-                    [false, true].map(|address| maintenance_notice(node, *notice, address));
-                for (id, wants_address) in self.turn.subscribers.notified().clone() {
-                    let push = &pushes[usize::from(wants_address)];
-                    self.push(id, |it, turn| it.on_maintenance(push, turn));
+                let push = maintenance_notice(*notice);
+                for id in self.turn.subscribers.notified().clone() {
+                    self.push(id, |it, turn| it.on_maintenance(&push, turn));
                 }
             }
             Bulletin::Interrupted { reason, parked } => {

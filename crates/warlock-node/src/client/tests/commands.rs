@@ -14,6 +14,7 @@ fn a_command_is_admitted_before_it_is_queued() {
 #[test]
 fn command_list_has_subcommands_and_filters() {
     let mut desk = Desk::new();
+    assert!(desk.ask("WARLOCK DRAIN").starts_with("-ERR unknown subcommand"));
     assert_eq!(desk.ask("COMMAND LIST FILTERBY PATTERN CLIENT|K*"), "*1\r\n$11\r\nclient|kill\r\n");
     assert!(desk.ask("COMMAND LIST").contains("\r\nconfig|get\r\n"));
     assert!(desk.ask("COMMAND LIST FILTERBY ACLCAT Scripting").contains("\r\nscript|load\r\n"));

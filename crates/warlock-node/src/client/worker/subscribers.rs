@@ -1,6 +1,6 @@
 //! The connections of a worker that receive pushes, and the pushes for other workers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,8 +20,8 @@ pub(crate) struct Subscribers {
     monitors: BTreeSet<ConnectionId>,
     /// Connections in `WARLOCK WATCH`. Each change goes through them, so they are not copied.
     watchers: Arc<BTreeSet<ConnectionId>>,
-    /// Connections that want maintenance notices, and whether with an address.
-    notified: BTreeMap<ConnectionId, bool>,
+    /// Connections that want maintenance notices.
+    notified: BTreeSet<ConnectionId>,
     /// Pushes for the connections of all workers.
     bulletins: Vec<Bulletin>,
     dismissals: LogThrottle,
@@ -54,13 +54,13 @@ impl Subscribers {
     }
 
     /// Starts maintenance notices for a connection that gets none.
-    pub(crate) fn start_notices(&mut self, id: ConnectionId, wants_address: bool, shared: &Shared) {
-        self.notified.insert(id, wants_address);
+    pub(crate) fn start_notices(&mut self, id: ConnectionId, shared: &Shared) {
+        self.notified.insert(id);
         shared.notified.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn stop_notices(&mut self, id: ConnectionId, shared: &Shared) {
-        if self.notified.remove(&id).is_some() {
+        if self.notified.remove(&id) {
             shared.notified.fetch_sub(1, Ordering::Relaxed);
         }
     }
@@ -104,7 +104,7 @@ impl Subscribers {
         Arc::clone(&self.watchers)
     }
 
-    pub(crate) const fn notified(&self) -> &BTreeMap<ConnectionId, bool> {
+    pub(crate) const fn notified(&self) -> &BTreeSet<ConnectionId> {
         &self.notified
     }
 }
