@@ -80,7 +80,7 @@ fn check(mut proxied: Proxied) {
         proxied.waiting_node("blpop").map_or(Ok(()), |it| Err(it.to_string()))
     });
 
-    proxied.secured.exec("CLIENT PAUSE 600000 WRITE SCOPE CLUSTER");
+    proxied.secured.exec("CLIENT PAUSE 600000 WRITE");
     let mut writer = proxied.connect();
     writer.send("PUT", "/warlock/v1/keys/once", &[], b"v").expect("the proxy takes it");
     let node = eventually("a node has the write", || proxied.waiting_node("").ok_or(String::new()));

@@ -24,9 +24,12 @@ struct Member {
 
 impl Member {
     fn new(index: usize) -> Self {
+        Self::posing(index, Pose::Master)
+    }
+
+    fn posing(index: usize, pose: Pose) -> Self {
         let local = node(index).number();
-        let desk =
-            Desk::of_node(local, Pose::Master, Limits::DEFAULT, warlock_store::FEATURE_FLOOR);
+        let desk = Desk::of_node(local, pose, Limits::DEFAULT, warlock_store::FEATURE_FLOOR);
         desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
         let nodes = (1..=3).map(node_status).collect();
         *desk.turn.shared.status.lock() = Arc::new(Status { local, nodes, ..status() });
@@ -233,6 +236,26 @@ fn commands_reach_members_at_any_distance() {
         assert_eq!(ids(&cluster.ask(0, "CLIENT LIST")).len(), 5, "{delay}");
         assert_eq!(cluster.ask(0, "CLIENT KILL ADDR 192.0.2.1:7"), ":2\r\n", "{delay}");
         assert_eq!(cluster.ask(0, "CLIENT PAUSE 60000 WRITE"), OK, "{delay}");
+    }
+}
+
+#[test]
+fn a_kill_and_a_pause_cover_the_cluster_in_any_role_unless_they_name_the_node() {
+    for pose in [Pose::Own, Pose::Master] {
+        let members = (0..3).map(|index| Member::posing(index, pose)).collect();
+        let mut cluster = Cluster { members, ..Cluster::new() };
+        let _victims = [0, 1, 2].map(|index| cluster.connect(index, 7));
+        assert_eq!(cluster.ask(0, "CLIENT KILL IP 192.0.2.1 SCOPE NODE"), ":1\r\n");
+        assert_eq!(cluster.ask(0, "CLIENT KILL IP 192.0.2.1"), ":2\r\n");
+        for (line, paused) in [
+            ("CLIENT PAUSE 5000 WRITE SCOPE NODE", [true, false, false]),
+            ("CLIENT PAUSE 5000 WRITE", [true; 3]),
+            ("CLIENT UNPAUSE", [false; 3]),
+        ] {
+            assert_eq!(cluster.ask(0, line), OK);
+            cluster.pass(TICK);
+            assert_eq!(cluster.pauses().map(|it| it.is_some()), paused, "{line}");
+        }
     }
 }
 

@@ -27,7 +27,7 @@ fn a_client_gets_only_the_replies_that_it_wants() {
 
 #[test]
 fn connections_of_every_worker_are_killed_by_what_is_known_of_them() {
-    let node = Node::with_workers(Limits::DEFAULT, 3);
+    let node = Node::with_workers(Limits::DEFAULT, 3).alone();
     let mut clients: Vec<_> = (0..6).map(|_| node.client()).collect();
     let mut ids = Vec::new();
     for client in &mut clients {
@@ -50,7 +50,7 @@ fn connections_of_every_worker_are_killed_by_what_is_known_of_them() {
 
 #[test]
 fn a_pause_holds_writes_or_all_data_and_no_operator() {
-    let node = Node::with_workers(Limits::DEFAULT, 2);
+    let node = Node::with_workers(Limits::DEFAULT, 2).alone();
     let (mut one, mut other) = (node.client(), node.client());
     one.send(pipeline(&["SET k 1", "CLIENT PAUSE 600000 WRITE", "GET k", "INCR k", "GET k"]));
     one.expect("+OK\r\n+OK\r\n$1\r\n1\r\n");
@@ -64,7 +64,7 @@ fn a_pause_holds_writes_or_all_data_and_no_operator() {
 
 #[test]
 fn a_pause_ends_by_itself_and_when_the_node_stops() {
-    let mut node = Node::master();
+    let mut node = Node::master().alone();
     let mut client = node.client();
     client.send(pipeline(&["CLIENT PAUSE 20", "SET k v", "GET k"]));
     client.expect("+OK\r\n+OK\r\n$1\r\nv\r\n");

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn errors_have_the_words_of_redis() {
-    let node = Node::master();
+    let node = Node::master().alone();
     let mut client = node.client();
     for (command, reply) in [
         ("PING a b", "-ERR wrong number of arguments for 'ping' command"),
@@ -72,7 +72,7 @@ fn errors_have_the_words_of_redis() {
 
 #[test]
 fn no_connection_command_of_the_table_is_forgotten() {
-    let node = Node::master();
+    let node = Node::master().alone();
     let specs = warlock_node::client::command_table().iter();
     for spec in specs.filter(|spec| matches!(spec.class, warlock_store::Class::Connection(_))) {
         let commands: Vec<_> = match spec.subcommands {

@@ -243,6 +243,14 @@ impl Node {
         node
     }
 
+    /// Takes the other members away, so that a command for the cluster needs no answer of theirs.
+    fn alone(self) -> Self {
+        let mut status = status(Some(1));
+        status.nodes.truncate(1);
+        *self.shared.status.lock() = Arc::new(status);
+        self
+    }
+
     fn hold_lease(&self) {
         self.shared.lease.publish(Some(clock::now().after(Span::from_millis(3_600_000))));
     }

@@ -117,7 +117,9 @@ fn needs_others(
     scope: Option<Scope>,
     query: &Query,
 ) -> Result<bool, CommandError> {
-    let is_default = node.front.identity.pose.is_one_server();
+    // The data and the users belong to the cluster, and so does a command that protects them.
+    let is_default = matches!(query, Query::Kill { .. } | Query::Pause { .. } | Query::Unpause)
+        || node.front.identity.pose.is_one_server();
     if !scope.map_or(is_default, |scope| scope == Scope::Cluster) {
         return Ok(false);
     }
