@@ -25,10 +25,13 @@ use crate::limits::{
 use crate::seats::Seat;
 use crate::services::{Api, Client};
 
-/// Bytes of requests that a stream and a connection may send ahead. A stream that is not read must
-/// leave room for the others. h2 also counts 256 bytes for each unread small message, and ends the
-/// connection at half of its window. A stream that is full of the smallest ones stays below that.
-const STREAM_WINDOW: u32 = 64 * 1024;
+/// Bytes of requests that a stream and a connection may send ahead. A request takes one round trip
+/// for each window of its stream: four at etcd's default limit of 1.5 MiB.
+///
+/// A stream that is not read must leave room for the others. h2 also counts 256 bytes for each
+/// unread small message, and ends the connection at half of its window. A stream that is full of
+/// the smallest ones stays below that.
+const STREAM_WINDOW: u32 = 384 * 1024;
 const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
 
 /// Streams that h2 may reset in the life of a connection, as for data that follows a response.

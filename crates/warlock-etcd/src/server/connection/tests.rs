@@ -1,4 +1,4 @@
-//! The counts that end an HTTP/2 connection.
+//! The windows of an HTTP/2 connection, and the counts that end it.
 
 use bytes::Bytes;
 use http_body_util::Empty;
@@ -12,6 +12,10 @@ const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
+const WINDOW_UPDATE: u8 = 8;
+
+/// The window of a stream and of a connection until the server announces others.
+const FIRST_WINDOW: u32 = 65_535;
 
 const LAST_STREAM: u32 = (1 << 31) - 1;
 
@@ -37,14 +41,32 @@ impl Wire {
         self.0.write_all(&frame).await.unwrap();
     }
 
+    /// The kind, the stream and the payload of the next frame.
+    async fn frame(&mut self) -> (u8, u32, Vec<u8>) {
+        let word = timeout(HANDSHAKE_TIME_MAX, self.0.read_u32()).await.unwrap().unwrap();
+        let mut rest = vec![0; 5 + (word >> 8) as usize];
+        self.0.read_exact(&mut rest).await.unwrap();
+        let stream = u32::from_be_bytes(*rest[1..].first_chunk().unwrap());
+        (word.to_be_bytes()[3], stream, rest.split_off(5))
+    }
+
     /// The kind and the stream of the next response, reset or end of the connection.
     async fn receive(&mut self) -> (u8, u32) {
         loop {
-            let word = timeout(HANDSHAKE_TIME_MAX, self.0.read_u32()).await.unwrap().unwrap();
-            let mut rest = vec![0; 5 + (word >> 8) as usize];
-            self.0.read_exact(&mut rest).await.unwrap();
-            if let [.., kind @ (HEADERS | RST_STREAM | GOAWAY)] = word.to_be_bytes() {
-                return (kind, u32::from_be_bytes(*rest[1..].first_chunk().unwrap()));
+            if let (kind @ (HEADERS | RST_STREAM | GOAWAY), stream, _) = self.frame().await {
+                return (kind, stream);
+            }
+        }
+    }
+
+    /// The bytes that the server lets one stream send ahead.
+    async fn window(&mut self) -> u32 {
+        let number = |bytes: &[u8]| u32::from_be_bytes(*bytes.last_chunk().unwrap());
+        let (_, _, settings) = self.frame().await;
+        let of_stream = settings.chunks(6).find(|it| it.starts_with(&[0, 4])).map(number);
+        loop {
+            if let (WINDOW_UPDATE, 0, increment) = self.frame().await {
+                return of_stream.unwrap_or(FIRST_WINDOW).min(FIRST_WINDOW + number(&increment));
             }
         }
     }
@@ -77,6 +99,12 @@ async fn a_connection_outlasts_many_messages_for_calls_that_have_ended() {
         assert_eq!(wire.receive().await, (RST_STREAM, stream));
     }
     wire.call(4001).await;
+}
+
+#[tokio::test]
+async fn the_longest_request_takes_fewer_round_trips_than_the_eight_of_etcd() {
+    let (length, window) = (3_u32 << 19, Wire::open().await.window().await);
+    assert_eq!(1 + (length - FIRST_WINDOW).div_ceil(window), 5, "on a new connection");
 }
 
 #[test]
