@@ -33,6 +33,7 @@ use self::arrivals::has_renewal;
 use self::closing::Fault;
 use self::pipeline::Pipeline;
 pub use self::pipeline::scheduling::may_be_paced;
+use self::step::Reason;
 use super::front::registry::{Client, Mark, Usage};
 use super::limits::{BUFFER_RETAINED, CONNECTIONS_SPARE, DISMISSAL_MAX, SPARE_IDLE_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
@@ -110,7 +111,7 @@ impl Connection {
 
     /// Continues with requests that had to wait. Call it before receiving anything in a turn.
     pub fn resume(&mut self, spans: &mut RequestSpans, turn: &mut Turn) {
-        if self.pipeline.is_interrupted(turn.now) {
+        if self.pipeline.is_due(turn.now) {
             self.pipeline.advance(turn);
         }
         if mem::take(&mut self.stalled) && !self.input.is_empty() {
@@ -230,8 +231,7 @@ impl Connection {
         let Pipeline { deferred, wait, .. } = &self.pipeline;
         let deferred = deferred.as_ref().map_or(&[][..], |deferred| deferred.encoded());
         !wait.is_waiting()
-            && !wait.is_paused()
-            && !self.pipeline.awaits_permit()
+            && !matches!(self.pipeline.reason(), Some(Reason::Pause | Reason::Permit))
             && [deferred, &self.input, unreceived].into_iter().any(|it| has_renewal(it, spans))
     }
 
@@ -249,7 +249,8 @@ impl Connection {
     /// Publishes what `CLIENT LIST` shows of the connection.
     pub fn publish(&mut self) {
         let mut summary = self.pipeline.state.summary(self.is_parked());
-        summary.marks = summary.marks.with(Mark::Paused, self.pipeline.wait.is_paused());
+        let is_paused = matches!(self.pipeline.reason(), Some(Reason::Pause));
+        summary.marks = summary.marks.with(Mark::Paused, is_paused);
         let usage = Usage {
             summary,
             input: self.input.len() + self.pipeline.buffered_bytes(),
@@ -290,6 +291,11 @@ impl Connection {
         Some(fetch).filter(|fetch| fetch.count() > 0)
     }
 
+    /// Asserts that a request which waits will be tried again. Call it at the end of a turn.
+    pub fn assert_reason(&self, turn: &Turn) {
+        self.pipeline.assert_reason(turn);
+    }
+
     /// The id of the connection in chunks and answers.
     #[must_use]
     pub const fn id(&self) -> ConnectionId {
@@ -324,14 +330,17 @@ impl Connection {
     /// then check [`Self::excess`] and [`Self::may_resume`] periodically.
     #[must_use]
     pub const fn awaits_login(&self) -> bool {
-        let login = &self.pipeline.state.login;
-        !login.is_let_in() || login.retry_at().is_some()
+        !self.pipeline.state.login.is_let_in() || self.is_throttled()
+    }
+
+    const fn is_throttled(&self) -> bool {
+        matches!(self.pipeline.reason(), Some(Reason::Login(_)))
     }
 
     /// Whether a read waits for memory. The owner then checks [`Self::may_resume`] periodically.
     #[must_use]
     pub const fn awaits_room(&self) -> bool {
-        self.pipeline.output.retry_at.is_some()
+        matches!(self.pipeline.reason(), Some(Reason::Memory(_)))
     }
 
     /// Bytes of unsent replies.
@@ -362,7 +371,7 @@ impl Connection {
     /// Whether the reason for which the connection stopped is gone.
     #[must_use]
     pub fn may_resume(&self, turn: &Turn) -> bool {
-        (self.pipeline.is_interrupted(turn.now)
+        (self.pipeline.is_due(turn.now)
             && !self.pipeline.output.is_full(&self.pipeline.state.login, turn))
             || (self.stalled && !self.pipeline.is_stalled(turn))
     }
@@ -386,7 +395,7 @@ impl Connection {
         let has_left = self.ended || self.pipeline.arrivals.has_hung_up();
         self.is_displaced
             || (self.ended && self.pipeline.wait.is_unbounded())
-            || (has_left && self.pipeline.state.login.retry_at().is_some())
+            || (has_left && self.is_throttled())
             || ((self.pipeline.closing.has_begun() || turn.stopping) && self.pipeline.is_quiet())
     }
 
@@ -410,7 +419,7 @@ impl Connection {
         if self.is_spare() && turn.now.since(self.began) > SPARE_MAX && pipeline.is_quiet() {
             return Some("it is over client.connections_max, and its time is up");
         }
-        if pipeline.state.login.is_overdue(turn.now) {
+        if pipeline.state.login.is_overdue(turn.now, self.is_throttled()) {
             return Some("it has not logged in within 10 seconds");
         }
         let idle = turn.now.since(self.client().seen().max(pipeline.output.last_sent()));

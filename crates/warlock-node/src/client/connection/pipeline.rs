@@ -17,10 +17,11 @@ mod rights;
 pub(super) mod scheduling;
 mod seating;
 mod shared_link;
+mod waiting;
 
 use std::sync::Arc;
 
-use warlock_paxos::{Instant, mutant};
+use warlock_paxos::mutant;
 use warlock_resp::ReplyWriter;
 use warlock_store::Class;
 
@@ -37,6 +38,7 @@ use super::queues::tentative::Tentative;
 use super::read_grant::ReadGrant;
 use super::reader::LocalReader;
 use super::sender::Sender;
+use super::step::Reason;
 use super::subscriptions::Subscriptions;
 use super::wait::Wait;
 use crate::api::worker::WorkerRequest;
@@ -68,8 +70,8 @@ pub(crate) struct Pipeline {
     pub(super) wait: Wait,
     pub(super) subscriptions: Subscriptions,
     pub(super) closing: Closing,
-    /// Deferred requests could run, but had to yield to other connections or to a slow reader.
-    is_interrupted: bool,
+    /// Why the first deferred request waits, or the next command of a transaction.
+    reason: Option<Reason>,
 }
 
 impl Pipeline {
@@ -93,7 +95,7 @@ impl Pipeline {
             wait: Wait::default(),
             subscriptions: Subscriptions::default(),
             closing: Closing::default(),
-            is_interrupted: false,
+            reason: None,
         }
     }
 
@@ -105,8 +107,8 @@ impl Pipeline {
 
     #[inline]
     fn reader(&mut self) -> LocalReader<'_> {
-        let Self { state, output, read_grant, ongoing, is_interrupted, .. } = self;
-        LocalReader { state, output, read_grant, ongoing, is_interrupted }
+        let Self { state, output, read_grant, ongoing, .. } = self;
+        LocalReader { state, output, read_grant, ongoing }
     }
 
     /// Lets `act` push to the client, which may close the connection.
@@ -170,7 +172,7 @@ impl Pipeline {
         self.report_hang_up(turn);
         let has_writes = self.deferred.as_ref().is_some_and(|deferred| deferred.has_barrier());
         let will_pause = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read });
-        let is_paused = self.wait.is_paused()
+        let is_paused = self.reason == Some(Reason::Pause)
             || self.has_waited_long(turn.now)
             || (will_pause && !self.wait.is_for_host());
         if is_paused {
@@ -190,7 +192,7 @@ impl Pipeline {
             turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection });
         }
         self.wait.end(&turn.front);
-        self.wait.note_paused(false, &turn.front);
+        self.set_reason(None, turn);
         self.in_flight.abandon(&mut turn.batcher.window);
         self.with_pushes(|it| it.unsubscribe_all(turn));
         turn.subscribers.remove(connection, &turn.shared);
@@ -219,12 +221,6 @@ impl Pipeline {
             || depth >= turn.front.limits.pipeline_depth
             || turn.batcher.window.is_full(self.in_flight.shared_bytes(), waiting_bytes)
             || self.output.is_full(&self.state.login, turn)
-    }
-
-    /// Whether deferred requests could run without an answer of the host.
-    pub(super) fn is_interrupted(&self, now: Instant) -> bool {
-        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
-        self.is_interrupted || is_due(self.state.login.retry_at()) || is_due(self.output.retry_at)
     }
 
     /// Whether no reply is owed or unsent.

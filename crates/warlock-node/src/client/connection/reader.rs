@@ -12,9 +12,10 @@ use super::ongoing::Ongoing;
 use super::ongoing::listing::{Slice, SlicedListing};
 use super::queues::output::Output;
 use super::read_grant::{Obstacle, Permit, ReadGrant};
-use super::step::Step;
+use super::step::{Reason, Step};
 use crate::api::replies::NO_MASTER;
 use crate::client::commands::Needs;
+use crate::client::limits::ROOM_PAUSE;
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 
@@ -25,7 +26,6 @@ pub(super) struct LocalReader<'a> {
     pub(super) output: &'a mut Output,
     pub(super) read_grant: &'a mut ReadGrant,
     pub(super) ongoing: &'a mut Ongoing,
-    pub(super) is_interrupted: &'a mut bool,
 }
 
 /// What became of a read.
@@ -101,10 +101,12 @@ impl LocalReader<'_> {
         if let Some(obstacle) = permit.obstacle() {
             return self.await_pending(obstacle, turn);
         }
-        let waits = self.output.waits_for_room(is_starved, turn.now, turn.front.limits.answer);
-        if waits || (is_answered && self.must_read_again(turn)) {
+        let starves = self.output.waits_for_room(is_starved, turn.now, turn.front.limits.answer);
+        if starves || (is_answered && self.must_read_again(turn)) {
             self.output.buffer().truncate(start);
-            return Verdict::Unanswered(Step::Blocked);
+            let reason =
+                if starves { Reason::Memory(turn.now.after(ROOM_PAUSE)) } else { Reason::Yield };
+            return Verdict::Unanswered(Step::Waits(reason));
         }
         turn.stats.count_lookups(lookups);
         if !is_answered {
@@ -151,18 +153,15 @@ impl LocalReader<'_> {
             Slice::More(listing) => *self.ongoing = Ongoing::Listing(listing),
             Slice::Outdated => {}
         }
-        *self.is_interrupted = true;
-        Verdict::Unanswered(Step::Blocked)
+        Verdict::Unanswered(Step::Waits(Reason::Yield))
     }
 
     /// Whether the users have changed since the request was judged, so that it may have read data
     /// that it must not see. The connection then continues in the next turn.
     #[inline]
-    fn must_read_again(&mut self, turn: &Turn) -> bool {
-        let is_stale = !self.state.login.is_current(&turn.shared.store)
-            && !mutant!(ReadJudgedByStaleUsers, UsersNotComparedAfterRead);
-        *self.is_interrupted |= is_stale;
-        is_stale
+    fn must_read_again(&self, turn: &Turn) -> bool {
+        !self.state.login.is_current(&turn.shared.store)
+            && !mutant!(ReadJudgedByStaleUsers, UsersNotComparedAfterRead)
     }
 
     /// Whether a connection command with these needs cannot run without a read index.
@@ -196,7 +195,7 @@ impl LocalReader<'_> {
         if self.read_grant.want(None) {
             turn.read_indexes.want(self.state.id, None);
         }
-        Step::Blocked
+        Step::Waits(Reason::ReadIndex)
     }
 
     /// Has a read under a read lease wait until the batches that may change its reply are applied.
@@ -209,6 +208,6 @@ impl LocalReader<'_> {
         if self.read_grant.want(obstacle) {
             turn.read_indexes.want(self.state.id, obstacle.map(|it| Slot::new(it.awaited)));
         }
-        Verdict::Unanswered(Step::Blocked)
+        Verdict::Unanswered(Step::Waits(Reason::ReadIndex))
     }
 }

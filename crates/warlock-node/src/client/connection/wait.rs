@@ -1,6 +1,5 @@
 //! The one command of a connection that may wait for a long time.
 
-use std::mem;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::NodeId;
@@ -34,8 +33,6 @@ pub(super) struct Wait {
     awaiting: Option<Awaiting>,
     /// Counts a blocked command for its user.
     counted: Option<Counted>,
-    /// `CLIENT PAUSE` holds the first deferred request.
-    is_paused: bool,
     /// The connection closes after the awaited reply.
     pub(super) closes: bool,
     /// What the audit trail gets if the awaited operation succeeds.
@@ -63,15 +60,6 @@ impl Wait {
         }
     }
 
-    #[inline]
-    pub(super) fn note_paused(&mut self, is_paused: bool, front: &Front) {
-        match (mem::replace(&mut self.is_paused, is_paused), is_paused) {
-            (false, true) => _ = front.blocked.fetch_add(1, Ordering::Relaxed),
-            (true, false) => _ = front.blocked.fetch_sub(1, Ordering::Relaxed),
-            _ => {}
-        }
-    }
-
     /// Keeps the entry of the audit trail until the operation succeeds. A node that removes
     /// itself cannot propose anything then, so it records the request, once for all retries.
     pub(super) fn prepare_record(
@@ -95,10 +83,6 @@ impl Wait {
             }
             act => self.record = act,
         }
-    }
-
-    pub(super) const fn is_paused(&self) -> bool {
-        self.is_paused
     }
 
     pub(super) const fn awaiting(&self) -> Option<Awaiting> {

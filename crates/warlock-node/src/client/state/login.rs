@@ -34,9 +34,7 @@ pub(crate) struct Login {
     is_confirmed: bool,
     /// Since when the connection has had to log in.
     barred_since: Option<Instant>,
-    /// When the attempt to log in that waits may get its verdict (A8).
-    retry_at: Option<Instant>,
-    /// The place of that attempt in the queue of its address.
+    /// The place of a throttled attempt to log in, in the queue of its address (A8).
     wait: Option<Wait>,
     /// An administrative act is in the log, and whether it makes a login necessary.
     act: Option<bool>,
@@ -98,7 +96,6 @@ impl Login {
             credential: None,
             is_confirmed: true,
             barred_since: None,
-            retry_at: None,
             wait: None,
             act: None,
         };
@@ -206,11 +203,6 @@ impl Login {
 
     pub(crate) const fn revoke(&mut self) {
         self.standing = Standing::Revoked;
-    }
-
-    /// Records when the waiting attempt to log in is repeated; `None` if it no longer waits.
-    pub(crate) const fn delay(&mut self, until: Option<Instant>) {
-        self.retry_at = until;
     }
 
     pub(crate) const fn keep_wait(&mut self, wait: Wait) {
@@ -338,13 +330,9 @@ impl Login {
         self.act.is_some()
     }
 
-    pub(crate) const fn retry_at(&self) -> Option<Instant> {
-        self.retry_at
-    }
-
-    /// Whether it has used up its time to log in.
-    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
-        let has_turn = self.retry_at.is_some() && self.wait.is_some_and(Wait::has_turn);
+    /// Whether it has used up its time to log in. An attempt that `is_throttled` may take longer.
+    pub(crate) fn is_overdue(&self, now: Instant, is_throttled: bool) -> bool {
+        let has_turn = is_throttled && self.wait.is_some_and(Wait::has_turn);
         !has_turn && self.barred_since.is_some_and(|since| now.since(since) > LOGIN_MAX)
     }
 

@@ -182,6 +182,7 @@ impl Worker {
         for id in touched {
             let Some((name, connection)) = self.connections.get_mut(&id) else { continue };
             let name = *name;
+            connection.assert_reason(&self.turn);
             let mut bytes = Vec::new();
             while connection.unsent() > 0 {
                 let sent = connection.flush(&mut bytes, &mut self.turn);

@@ -10,7 +10,7 @@ use crate::api::worker::WorkerRequest;
 use crate::client::commands::{Command, Needs};
 use crate::client::connection::queueing;
 use crate::client::connection::reader::Verdict;
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::front::registry::Mark;
 use crate::client::limits::SCRIPTS_FOLLOWING;
 use crate::client::state::ReadLevel;
@@ -29,10 +29,10 @@ impl Pipeline {
         let start =
             if spec.is_subscription() { Start::Subscription(&entry) } else { Start::Log(&entry) };
         if !self.may_start(start, turn) && !self.may_try((spec, request), &entry, turn) {
-            return Step::Blocked;
+            return Step::Waits(Reason::Order);
         }
         if !self.may_enter(&entry.demand, || spec.renewal(&request) == Renewal::Only, turn) {
-            return Step::Blocked;
+            return Step::Waits(Reason::Permit);
         }
         self.sender().submit_command(spec, request, &entry, turn);
         if let Some(permit) = self.standing.take_permit() {
@@ -54,7 +54,7 @@ impl Pipeline {
             Verdict::Unanswered(step) => step,
             Verdict::NeedsLog => {
                 let step = self.write(spec, request, turn);
-                let has_started = step != Step::Blocked || self.awaits_permit();
+                let has_started = step != Step::Waits(Reason::Order);
                 assert!(has_started || mutant!(RepliesOutOfOrder), "a read runs alone");
                 step
             }
@@ -104,7 +104,7 @@ impl Pipeline {
     ) -> Step {
         let is_immediate = queueing::is_immediate(command, request);
         if !self.may_start(if is_immediate { Start::Immediate } else { Start::Alone }, turn) {
-            return Step::Blocked;
+            return Step::Waits(Reason::Order);
         }
         if command.is_never_queued() {
             return self.run_here(command, Needs::Nothing, request, turn);
@@ -128,7 +128,7 @@ impl Pipeline {
         let is_plain = !is_read && transaction.is_plain(self.state.database);
         let entry = is_plain.then(|| self.in_flight.entry(transaction.demand(), turn));
         if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
-            Step::Blocked
+            Step::Waits(Reason::Order)
         } else if is_read {
             self.read_transaction(exec, request, turn)
         } else {
@@ -140,7 +140,7 @@ impl Pipeline {
         let (demand, is_renewal) =
             (self.state.transaction.demand(), self.state.transaction.only_renews());
         if !self.may_enter(&demand, || is_renewal, turn) {
-            return Step::Blocked;
+            return Step::Waits(Reason::Permit);
         }
         let sent = self.in_flight.sent();
         let step = self.run_here(exec, Needs::Transaction, request, turn);
@@ -177,7 +177,7 @@ impl Pipeline {
                 state.database = state.transaction.database().unwrap_or(state.database);
             }
             Verdict::Unanswered(Step::Done) => {}
-            Verdict::Unanswered(step @ (Step::Blocked | Step::Last)) => return step,
+            Verdict::Unanswered(step @ (Step::Waits(_) | Step::Last)) => return step,
             Verdict::NeedsLog => return self.write_transaction(exec, request, turn),
         }
         self.state.transaction.discard();

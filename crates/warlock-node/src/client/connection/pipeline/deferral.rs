@@ -12,7 +12,7 @@ use crate::client::connection::admit::admit;
 use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::proof::proof_needed;
 use crate::client::connection::queues::deferred::DeferredKind;
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -43,8 +43,6 @@ impl Pipeline {
         if is_migrating && !turn.orders.pauses(Class::Write) {
             self.pursue_migration(turn);
         }
-        self.state.login.delay(None);
-        self.output.retry_at = None;
         if self.ongoing.is_transaction() && !self.complete_execution(turn) {
             return;
         }
@@ -54,7 +52,7 @@ impl Pipeline {
             turn.stats.end_lap(turn.front.now());
             self.share_ticket(turn);
         } else if self.deferred.is_some() {
-            self.is_interrupted = false;
+            self.set_reason(None, turn);
             self.read_grant.revoke();
         }
         self.report_fault();
@@ -68,28 +66,28 @@ impl Pipeline {
         let all = deferred.len();
         let reads_max = reads_through_log_bytes(turn);
         let mut spans = mem::take(&mut turn.deferred_spans);
-        self.is_interrupted = false;
         while let Some(request) = deferred.first(&mut spans) {
             let must_yield = || turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
-            if self.output.is_full(&self.state.login, turn)
-                || (deferred.len() < all && must_yield())
-            {
-                self.is_interrupted = true;
-                break;
-            }
-            match self.step(request, deferred.holds_up_write(reads_max), turn) {
+            let step = if self.output.is_full(&self.state.login, turn) {
+                Step::Waits(Reason::Output)
+            } else if deferred.len() < all && must_yield() {
+                Step::Waits(Reason::Yield)
+            } else {
+                self.step(request, deferred.holds_up_write(reads_max), turn)
+            };
+            self.set_reason(step.reason(), turn);
+            match step {
                 Step::Done => {
                     deferred.pop();
                     // The request may have been refused halfway.
                     self.ongoing.end_listing();
-                    self.wait.note_paused(false, &turn.front);
                     self.read_grant.spend();
                 }
                 Step::Last => {
                     deferred.clear();
                     self.closing.begin_without_fault();
                 }
-                Step::Blocked => break,
+                Step::Waits(_) => break,
             }
         }
         if deferred.len() == 0 {

@@ -19,7 +19,7 @@ use crate::client::commands::{self, Command, Kind, Next};
 use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::ongoing::execution::{Executed, Execution};
 use crate::client::connection::recording::{note_denial, show_to_monitors};
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::connection::subscriptions::Pending;
 use crate::client::state::ConnectionState;
 use crate::client::state::agenda::{Agenda, Item, Queued, Share, Task};
@@ -60,27 +60,27 @@ impl Pipeline {
     /// Works the agenda off as far as that is possible now. Returns whether `EXEC` has its reply.
     pub(super) fn complete_execution(&mut self, turn: &mut Turn) -> bool {
         turn.stats.begin_lap(turn.front.now());
-        self.is_interrupted = false;
-        let mut has_run = false;
+        let (mut has_run, mut reason) = (false, None);
         while !self.awaits_log() && !self.wait.is_waiting() {
             let Some(item) = self.ongoing.execution().and_then(Execution::next_item) else {
                 self.end_execution();
                 break;
             };
-            self.is_interrupted =
-                has_run && turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
-            if self.is_interrupted || !self.carry_out(&item, turn) {
+            let yields = has_run && turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
+            reason = if yields { Some(Reason::Yield) } else { self.carry_out(&item, turn) };
+            if reason.is_some() {
                 self.ongoing.execution().expect(EXECUTING).put_back(item);
                 break;
             }
             has_run = true;
         }
+        self.set_reason(reason.or((self.deferred_count() > 0).then_some(Reason::Order)), turn);
         turn.stats.end_lap(turn.front.now());
         self.ongoing.execution().map(Execution::note_wait).is_none()
     }
 
-    /// Returns false if the item has to be tried again.
-    fn carry_out(&mut self, item: &Item, turn: &mut Turn) -> bool {
+    /// Returns the reason if the item has to be tried again.
+    fn carry_out(&mut self, item: &Item, turn: &mut Turn) -> Option<Reason> {
         let execution = self.ongoing.execution().expect(EXECUTING);
         match (&item.task, &self.state.tracking) {
             (Task::Run(queued), _) => return self.run_queued(queued, turn),
@@ -96,11 +96,11 @@ impl Pipeline {
             }
             (Task::Track(_), None) => {}
         }
-        true
+        None
     }
 
-    /// Runs a connection command, or begins to. Returns false if it has to be tried again.
-    fn run_queued(&mut self, queued: &Queued, turn: &mut Turn) -> bool {
+    /// Runs a connection command, or begins to. Returns the reason if it has to be tried again.
+    fn run_queued(&mut self, queued: &Queued, turn: &mut Turn) -> Option<Reason> {
         self.follow_users(turn);
         let glimpse = self.ongoing.execution().expect(EXECUTING).glimpse();
         let start = self.output.buffer().len();
@@ -114,7 +114,7 @@ impl Pipeline {
         let request = queued.request();
         let command = commands::look_up(request, &turn.shared.store).expect("it was queued");
         let step = self.call_queued(command, queued, glimpse.as_deref(), turn);
-        if step != Step::Blocked {
+        if step.reason().is_none() {
             if turn.shared.counters.statistics.is_monitored() {
                 show_to_monitors(&self.state, command.spec, request, false, turn);
             }
@@ -127,8 +127,8 @@ impl Pipeline {
         }
         (self.state.transaction.occasion, self.state.database) = (Occasion::Alone, selected);
         self.state.subscriptions = subscribed;
-        if step == Step::Blocked && !self.wait.is_waiting() {
-            return false;
+        if step.reason().is_some() && !self.wait.is_waiting() {
+            return step.reason();
         }
         // The reply of a command that waits is empty so far.
         self.take_element(start, turn);
@@ -137,7 +137,7 @@ impl Pipeline {
             // It may have logged in as another user.
             self.with_pushes(|it| it.enforce_login(turn));
         }
-        true
+        None
     }
 
     fn call_queued(

@@ -11,7 +11,7 @@ use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::ongoing::export::Export;
 use crate::client::connection::queues::output::Output;
 use crate::client::connection::recording::{record, show_to_monitors, track_reads};
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::connection::subscriptions::Pending;
 use crate::client::connection::wait::Awaiting;
 use crate::client::state::ConnectionState;
@@ -66,10 +66,7 @@ impl Pipeline {
         match next {
             Next::Continue => {}
             Next::Close => return Step::Last,
-            Next::Retry(at) => {
-                self.state.login.delay(Some(at));
-                return Step::Blocked;
-            }
+            Next::Retry(at) => return Step::Waits(Reason::Login(at)),
             Next::Reset => self.with_pushes(|it| it.unsubscribe_all(turn)),
             Next::Pause(pause) => turn.begin_pause(pause),
             Next::Kill { blocked, closes } => {
@@ -136,7 +133,7 @@ impl Pipeline {
         // The request leaves the deferred ones without being counted against a ticket.
         self.read_grant.revoke();
         turn.stats.ran(spec.name);
-        Step::Blocked
+        Step::Waits(Reason::Host)
     }
 
     /// Takes the host's answer to `WAIT`.

@@ -7,6 +7,7 @@ use crate::api::replies::UNKNOWN;
 use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::queues::in_flight::Due;
 use crate::client::connection::queues::postponed::Reply;
+use crate::client::connection::step::Reason;
 use crate::client::connection::subscriptions::Conclusion;
 use crate::client::connection::wait::Awaiting;
 use crate::client::worker::Turn;
@@ -107,6 +108,7 @@ impl Pipeline {
         }
         for _ in 0..self.tentative.take_back(&mut self.deferred) {
             self.in_flight.give_up().expect("a tentative command is in flight");
+            self.set_reason(Some(Reason::Order), turn);
         }
         // It has counted the deferred requests that it covers.
         self.read_grant.revoke();

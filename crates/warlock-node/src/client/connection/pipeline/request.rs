@@ -20,7 +20,7 @@ use crate::client::connection::proof::proof_needed;
 use crate::client::connection::recording::{
     count_call, note_refusal, show_to_monitors, track_reads,
 };
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::limits::TOO_MANY_CONNECTIONS;
 use crate::client::state::ConnectionState;
 use crate::client::state::login::Refusal;
@@ -49,7 +49,10 @@ impl Pipeline {
         match self.step(request, false, turn) {
             Step::Done => {}
             Step::Last => self.closing.begin(),
-            Step::Blocked => self.defer(request, turn),
+            Step::Waits(reason) => {
+                self.set_reason(Some(reason), turn);
+                self.defer(request, turn);
+            }
         }
     }
 
@@ -62,7 +65,7 @@ impl Pipeline {
         turn: &mut Turn,
     ) -> Step {
         if self.awaited() == Awaited::Completion {
-            return Step::Blocked;
+            return Step::Waits(self.reason_of_completion());
         }
         if !self.follow_users(turn) {
             return Step::Last;
@@ -85,7 +88,7 @@ impl Pipeline {
                 this.dispatch(admitted.command(), request, precedes_write, turn)
             }),
             // The error must not overtake the replies from the log.
-            Err(_) if self.awaits_log() => Step::Blocked,
+            Err(_) if self.awaits_log() => Step::Waits(Reason::Order),
             Err(refusal) => self.refuse(request, note_refusal(&self.state, refusal, turn), turn),
         }
     }
@@ -98,7 +101,11 @@ impl Pipeline {
         {
             return step;
         }
-        if self.awaits_log() { Step::Blocked } else { self.refuse(request, error, turn) }
+        if self.awaits_log() {
+            Step::Waits(Reason::Order)
+        } else {
+            self.refuse(request, error, turn)
+        }
     }
 
     /// Calls `run` for a request, and does the bookkeeping around it: statistics, the slow log,
@@ -119,7 +126,8 @@ impl Pipeline {
         let began = turn.time_slice.start(is_heavy, &turn.front);
         let step = run(self, turn);
         let is_in_log = self.in_flight.all() > in_flight;
-        if step != Step::Blocked {
+        let waits = matches!(step, Step::Waits(_));
+        if !waits {
             track_reads(
                 &mut self.state,
                 spec,
@@ -132,7 +140,7 @@ impl Pipeline {
                 show_to_monitors(&self.state, spec, request, is_in_log, turn);
             }
         }
-        if step == Step::Blocked || is_in_log {
+        if waits || is_in_log {
             self.state.replies.postpone();
             return step;
         }
@@ -184,10 +192,9 @@ impl Pipeline {
         let (spec, route) = (command.spec, command.route(request));
         let is_paused = turn.orders.pauses(Class::Write)
             && is_held_by_pause(&self.state, spec, route, request, turn);
-        self.wait.note_paused(is_paused, &turn.front);
         if is_paused {
             self.state.note_command(spec, request);
-            return Step::Blocked;
+            return Step::Waits(Reason::Pause);
         }
         if self.state.transaction.is_open() && route != Route::Here(Needs::Transaction) {
             return self.queue(command, request, turn);
@@ -211,14 +218,16 @@ impl Pipeline {
             Route::Read | Route::Log if precedes_write && self.reads_through_log(turn) => {
                 self.write(spec, request, turn)
             }
-            Route::Read | Route::Log if !self.may_start(Start::Alone, turn) => Step::Blocked,
+            Route::Read | Route::Log if !self.may_start(Start::Alone, turn) => {
+                Step::Waits(Reason::Order)
+            }
             Route::Read => self.read(spec, request, turn),
             Route::Log => self.read_script(spec, request, turn),
             Route::Here(Needs::Transaction) => self.execute(command, request, turn),
             Route::Here(needs) => {
                 let start = if command.is_immediate() { Start::Immediate } else { Start::Alone };
                 if !self.may_start(start, turn) {
-                    Step::Blocked
+                    Step::Waits(Reason::Order)
                 } else if self.reader().lacks_read_index(needs, turn) {
                     self.reader().await_read_index(turn)
                 } else {

@@ -7,7 +7,7 @@ use super::Pipeline;
 use crate::client::commands::{Command, Sensitivity};
 use crate::client::connection::proof::{Proof, is_pointless, unproven};
 use crate::client::connection::read_grant::Permit;
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::state::ReadLevel;
 use crate::client::worker::Turn;
 
@@ -33,7 +33,7 @@ impl Pipeline {
         turn: &mut Turn,
     ) -> Result<(), Step> {
         if self.awaits_log() && !command.is_immediate() {
-            return Err(Step::Blocked);
+            return Err(Step::Waits(Reason::Order));
         }
         let level = match proof {
             Proof::Required(level) => level,
@@ -48,7 +48,7 @@ impl Pipeline {
         let is_exact = permit.as_ref().is_some_and(Permit::is_exact);
         let is_proven = permit.is_some() || mutant!(LoginJudgedByStaleUsers);
         if self.awaits_log() && !is_proven {
-            return Err(Step::Blocked);
+            return Err(Step::Waits(Reason::Order));
         }
         let is_pointless =
             || self.read_grant.is_idle() && is_pointless(proof, &self.state.login, turn);

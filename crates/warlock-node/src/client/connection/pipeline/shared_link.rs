@@ -18,7 +18,7 @@ use warlock_resp::{Request, decimal};
 use warlock_store::access::Bearer;
 
 use super::Pipeline;
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::front::endpoint::Endpoint;
 use crate::client::state::ReadLevel;
 use crate::client::state::login::Login;
@@ -60,7 +60,7 @@ impl Pipeline {
 
     fn read_changes(&mut self, start: i64, turn: &Turn) -> Step {
         if self.awaits_log() {
-            return Step::Blocked;
+            return Step::Waits(Reason::Order);
         }
         let mut reply = self.reply();
         if turn.conditions.is_loading() {

@@ -5,8 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use warlock_paxos::{Instant, Span, mutant};
 
 use crate::client::limits::{
-    BUFFER_RETAINED, DRAINING_EXCESS, DRAINING_STALL_MAX, REPLIES_PER_TURN, ROOM_PAUSE,
-    SENDS_FIRST_MIN,
+    BUFFER_RETAINED, DRAINING_EXCESS, DRAINING_STALL_MAX, REPLIES_PER_TURN, SENDS_FIRST_MIN,
 };
 use crate::client::state::login::Login;
 use crate::client::worker::Turn;
@@ -30,8 +29,6 @@ pub(crate) struct Output {
     sends_first: bool,
     /// Since when reads have found no room for their replies in the worker's memory.
     starved_since: Option<Instant>,
-    /// When such a read is tried again.
-    pub(crate) retry_at: Option<Instant>,
 }
 
 impl Output {
@@ -45,7 +42,6 @@ impl Output {
             last_sent: now,
             sends_first: false,
             starved_since: None,
-            retry_at: None,
         }
     }
 
@@ -125,11 +121,7 @@ impl Output {
         patience: Span,
     ) -> bool {
         self.starved_since = is_starved.then(|| self.starved_since.unwrap_or(now));
-        let waits = self.starved_since.is_some_and(|since| now.since(since) < patience);
-        if waits {
-            self.retry_at = Some(now.after(ROOM_PAUSE));
-        }
-        waits
+        self.starved_since.is_some_and(|since| now.since(since) < patience)
     }
 
     /// Frees the memory of a reply that was cut.

@@ -7,7 +7,7 @@ use warlock_store::{Addressee, Asking, Compound, ReadOutcome};
 
 use super::{LocalReader, Verdict};
 use crate::client::connection::read_grant::Permit;
-use crate::client::connection::step::Step;
+use crate::client::connection::step::{Reason, Step};
 use crate::client::front::registry::Mark;
 use crate::client::state::ReadLevel;
 use crate::client::worker::Turn;
@@ -60,7 +60,7 @@ impl LocalReader<'_> {
         if self.must_read_again(turn) {
             turn.compounds.take_back();
             self.output.buffer().truncate(start);
-            return Verdict::Unanswered(Step::Blocked);
+            return Verdict::Unanswered(Step::Waits(Reason::Yield));
         }
         for SlowCommand { words, took, .. } in turn.compounds.keep(&self.output.buffer()[start..]) {
             let now = turn.front.surroundings.wall();
