@@ -20,17 +20,23 @@ pub(super) struct Account {
     pub(super) waiting: VecDeque<Waiter>,
 }
 
+/// What the scheduler judges a request by.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ask {
+    pub(super) cost_key: Option<CostKey>,
+    pub(super) is_first_heavy: bool,
+    pub(super) obeys_brake: bool,
+}
+
 /// A request that waits.
 #[derive(Debug)]
 pub(super) struct Waiter {
     pub(super) client: Addressee,
-    pub(super) cost_key: Option<CostKey>,
-    pub(super) is_first_heavy: bool,
-    pub(super) obeys_brake: bool,
+    pub(super) ask: Ask,
     /// The queue is sorted by this number. A round has one request for each cost key.
-    pub(super) round: u64,
+    round: u64,
     /// Its connection holds the other end for as long as it wants the permit.
-    pub(super) interest: Weak<()>,
+    interest: Weak<()>,
 }
 
 /// Lets one entry into the log, and counts for its user until it is dropped. It travels with the
@@ -48,11 +54,14 @@ impl Account {
     }
 
     /// Queues a request. Cost keys take turns, so that many calls of one script do not hold up the
-    /// first call of another one.
-    pub(super) fn enqueue(&mut self, mut waiter: Waiter) {
-        let same = self.waiting.iter().rfind(|it| it.cost_key == waiter.cost_key);
-        waiter.round = same.or(self.waiting.front()).map_or(0, |it| it.round + 1);
-        self.waiting.insert(self.waiting.partition_point(|it| it.round <= waiter.round), waiter);
+    /// first call of another one. The request leaves the queue when the result is dropped.
+    pub(super) fn enqueue(&mut self, client: Addressee, ask: Ask) -> Arc<()> {
+        let same = self.waiting.iter().rfind(|it| it.ask.cost_key == ask.cost_key);
+        let (round, held) =
+            (same.or(self.waiting.front()).map_or(0, |it| it.round + 1), Arc::new(()));
+        let waiter = Waiter { client, ask, round, interest: Arc::downgrade(&held) };
+        self.waiting.insert(self.waiting.partition_point(|it| it.round <= round), waiter);
+        held
     }
 
     /// Whether a further entry fits. One always does.
@@ -76,6 +85,12 @@ impl Account {
     pub(super) fn is_settled(&self, now: Instant) -> bool {
         let work = self.work.load(Ordering::Relaxed);
         work == 0 && self.waiting.is_empty() && self.rests_until <= Some(now)
+    }
+}
+
+impl Waiter {
+    pub(super) fn is_wanted(&self) -> bool {
+        self.interest.strong_count() > 0
     }
 }
 

@@ -24,7 +24,7 @@ use warlock_store::entry::User;
 use warlock_store::{Addressee, StorageKind};
 
 pub use self::account::Permit;
-use self::account::{Account, Waiter};
+use self::account::{Account, Ask, Waiter};
 pub(crate) use self::costs::CostKey;
 use self::costs::Costs;
 pub(crate) use self::demand::Demand;
@@ -66,8 +66,38 @@ pub(crate) struct Application {
 pub(crate) enum Verdict {
     /// The request enters the log. A short one needs no permit.
     Enter(Option<Permit>),
-    /// It waits until [`Scheduler::grant`] names its client, or this is dropped.
-    Wait(Arc<()>),
+    /// It waits until [`Scheduler::grant`] names its client, or `interest` is dropped.
+    Wait { interest: Arc<()>, need: Need },
+}
+
+/// What a request needs, apart from passing the brake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// Nothing: it is short, or the script of a lone user.
+    Nothing,
+    /// Room for so much work. The connections of a lone user take turns with costly heavy commands,
+    /// or its locks would wait for all of them.
+    Room(Span),
+    /// The same beside other users. It may have to rest too.
+    Paced(Span),
+}
+
+/// What keeps a request out of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Obstacle {
+    Rest,
+    Brake,
+    /// It lacks room, or an earlier request does. Only this holds up later costly requests.
+    Turn,
+}
+
+impl Need {
+    const fn work(self) -> Option<Span> {
+        match self {
+            Self::Nothing => None,
+            Self::Room(work) | Self::Paced(work) => Some(work),
+        }
+    }
 }
 
 /// Why the host looks at the requests that wait.
@@ -85,19 +115,17 @@ impl Scheduler {
     /// Whether [`Self::apply`] is needed for a request with this key.
     #[inline]
     pub(crate) fn may_delay(&self, user: User, key: Option<CostKey>, is_first_heavy: bool) -> bool {
-        self.is_braking.load(Ordering::Relaxed) || self.work(user, key, is_first_heavy).is_some()
+        self.is_braking.load(Ordering::Relaxed)
+            || self.need(user, key, is_first_heavy) != Need::Nothing
     }
 
-    /// The time for which a request needs room. The connections of a lone user take turns with
-    /// costly heavy commands too, or its locks would wait for all of them.
     #[inline]
-    pub(crate) fn work(
-        &self,
-        user: User,
-        key: Option<CostKey>,
-        is_first_heavy: bool,
-    ) -> Option<Span> {
-        if is_first_heavy { self.cost(user, key?) } else { self.paced_cost(user, key) }
+    fn need(&self, user: User, key: Option<CostKey>, is_first_heavy: bool) -> Need {
+        match self.paced_cost(user, key) {
+            Some(work) => Need::Paced(work),
+            None if !is_first_heavy => Need::Nothing,
+            None => key.and_then(|key| self.cost(user, key)).map_or(Need::Nothing, Need::Room),
+        }
     }
 
     /// The time that a request counts for, if it is costly and its user has neighbours.
@@ -121,60 +149,83 @@ impl Scheduler {
         key.is_some_and(|key| self.cost(user, key).is_some())
     }
 
+    /// Lets a request enter the log, or queues it.
     pub(crate) fn apply(&self, application: Application, now: Instant) -> Verdict {
         let Application { user, client, cost_key, is_first_heavy, bytes } = application;
-        let (cost, obeys_brake) = (self.work(user, cost_key, is_first_heavy), bytes > SHARE_MIN);
-        let is_braked = obeys_brake && self.is_braking.load(Ordering::Relaxed);
-        if cost.is_none() && !is_braked {
+        let (need, obeys_brake) = (self.need(user, cost_key, is_first_heavy), bytes > SHARE_MIN);
+        if need == Need::Nothing && !(obeys_brake && self.is_braking.load(Ordering::Relaxed)) {
             return Verdict::Enter(None);
         }
+        let ask = Ask { cost_key, is_first_heavy, obeys_brake };
         let mut accounts = self.accounts.lock();
         let account = accounts.entry(user).or_default();
-        let rests = |key| self.paced_cost(user, key).is_some_and(|it| account.rests(it, now));
-        let is_next = !rests(cost_key) && account.waiting.iter().all(|it| rests(it.cost_key));
-        if let Some(cost) = cost.filter(|it| !is_braked && is_next && account.has_room(*it)) {
-            return Verdict::Enter(Some(account.permit(cost)));
+        let waiting = mem::take(&mut account.waiting);
+        let mut judge = |ask, is_next| self.judge((user, account), ask, is_next, now);
+        let is_next = waiting.iter().all(|it| judge(it.ask, true) == Err(Obstacle::Rest));
+        let judged = judge(ask, is_next);
+        account.waiting = waiting;
+        match judged {
+            Ok(work) => Verdict::Enter(work.map(|it| account.permit(it))),
+            Err(_) => Verdict::Wait { interest: account.enqueue(client, ask), need },
         }
-        let held = Arc::new(());
-        let interest = Arc::downgrade(&held);
-        account.enqueue(Waiter {
-            client,
-            cost_key,
-            is_first_heavy,
-            obeys_brake,
-            round: 0,
-            interest,
-        });
-        Verdict::Wait(held)
     }
 
     /// The requests whose turn has come. Those of one user keep their order, unless they rest or
     /// wait for the brake.
     pub(crate) fn grant(&self, now: Instant, occasion: Occasion) -> Vec<(Addressee, Permit)> {
-        let (is_braking, mut granted) = (self.is_braking.load(Ordering::Relaxed), Vec::new());
+        let mut granted = Vec::new();
         self.accounts.lock().retain(|user, account| {
-            let (mut waiting, mut is_full) = (mem::take(&mut account.waiting), false);
-            let mut passes_brake = occasion == Occasion::Tick;
-            waiting.retain(|waiter| {
-                let is_wanted = waiter.interest.strong_count() > 0;
-                let cost = self.work(*user, waiter.cost_key, waiter.is_first_heavy);
-                let paced = self.paced_cost(*user, waiter.cost_key);
-                let is_braked = is_braking && waiter.obeys_brake;
-                let is_held =
-                    (is_braked && !passes_brake) || paced.is_some_and(|it| account.rests(it, now));
-                is_full |= is_wanted && !is_held && cost.is_some_and(|it| !account.has_room(it));
-                let waits =
-                    occasion != Occasion::Outage && (is_held || (is_full && cost.is_some()));
-                if is_wanted && !waits {
-                    passes_brake &= !is_braked;
-                    granted.push((waiter.client, account.permit(cost.unwrap_or(Span::ZERO))));
-                }
-                is_wanted && waits
-            });
-            account.waiting = waiting;
+            self.grant_to((*user, account), now, occasion, &mut granted);
             !account.is_settled(now)
         });
         granted
+    }
+
+    fn grant_to(
+        &self,
+        (user, account): (User, &mut Account),
+        now: Instant,
+        occasion: Occasion,
+        granted: &mut Vec<(Addressee, Permit)>,
+    ) {
+        let (mut is_next, mut passes_brake) = (true, occasion == Occasion::Tick);
+        for waiter in mem::take(&mut account.waiting).into_iter().filter(Waiter::is_wanted) {
+            let ask = Ask { obeys_brake: waiter.ask.obeys_brake && !passes_brake, ..waiter.ask };
+            let work = match self.judge((user, account), ask, is_next, now) {
+                Ok(work) => work,
+                Err(_) if occasion == Occasion::Outage => {
+                    self.need(user, ask.cost_key, ask.is_first_heavy).work()
+                }
+                Err(obstacle) => {
+                    is_next &= obstacle != Obstacle::Turn;
+                    account.waiting.push_back(waiter);
+                    continue;
+                }
+            };
+            passes_brake &= !waiter.ask.obeys_brake;
+            granted.push((waiter.client, account.permit(work.unwrap_or(Span::ZERO))));
+        }
+    }
+
+    /// Judges a request, which `is_next` if no earlier one waits for room. Returns the work for its
+    /// permit, if it is costly.
+    fn judge(
+        &self,
+        (user, account): (User, &mut Account),
+        ask: Ask,
+        is_next: bool,
+        now: Instant,
+    ) -> Result<Option<Span>, Obstacle> {
+        let need = self.need(user, ask.cost_key, ask.is_first_heavy);
+        if matches!(need, Need::Paced(work) if account.rests(work, now)) {
+            Err(Obstacle::Rest)
+        } else if ask.obeys_brake && self.is_braking.load(Ordering::Relaxed) {
+            Err(Obstacle::Brake)
+        } else if need.work().is_some_and(|work| !is_next || !account.has_room(work)) {
+            Err(Obstacle::Turn)
+        } else {
+            Ok(need.work())
+        }
     }
 
     /// Whether a request with this key has to rest now.

@@ -14,7 +14,7 @@ use crate::api::shared::Shared;
 use crate::client::commands;
 use crate::client::worker::Turn;
 use crate::limits::HELD_UP;
-use crate::scheduler::{Application, CostKey, Demand, Permit, Verdict};
+use crate::scheduler::{Application, CostKey, Demand, Need, Permit, Verdict};
 
 /// Where the next request of a connection stands with the scheduler.
 #[derive(Debug, Default)]
@@ -56,15 +56,15 @@ impl Pipeline {
         let application = Application { user, client, cost_key, is_first_heavy, bytes };
         self.standing = match scheduler.apply(application, turn.now) {
             Verdict::Enter(permit) => permit.map_or(Standing::Unasked, Standing::Permitted),
-            Verdict::Wait(interest) => {
-                if scheduler.paced_cost(user, cost_key).is_some() {
+            Verdict::Wait { interest, need } => {
+                if matches!(need, Need::Paced(_)) {
                     turn.shared.counters.activity.users.paced.add(user);
                 }
                 // The gateway closes a link only when its client has left.
                 let is_gateway = self.state.login.origin().is_gateway;
                 let overdue_at = if is_gateway { turn.now } else { turn.now.after(HELD_UP) };
-                let work = scheduler.work(user, cost_key, is_first_heavy);
-                Standing::Waiting { _interest: interest, overdue_at: work.map(|_| overdue_at) }
+                let overdue_at = (need != Need::Nothing).then_some(overdue_at);
+                Standing::Waiting { _interest: interest, overdue_at }
             }
         };
     }
