@@ -12,11 +12,17 @@ use super::{CostKey, WORK_MAX};
 /// The longest rest. The time of a slow entry may include a pause of the process.
 pub(super) const REST_MAX: Span = Span::from_millis(3000);
 
+/// A request rests for at most so many times its own duration. That covers the rests of five nodes
+/// that send such requests, and the entries of the other four.
+const REST_TIMES_MAX: u64 = 10;
+
 #[derive(Debug, Default)]
 pub(super) struct Account {
     /// The nanoseconds that all its permits expect.
     work: Arc<AtomicU64>,
     rests_until: Option<Instant>,
+    /// The [`rest_limit`] of the first request that rests.
+    rest_limit: Option<Instant>,
     pub(super) waiting: VecDeque<Waiter>,
 }
 
@@ -48,7 +54,8 @@ pub struct Permit {
 }
 
 impl Account {
-    pub(super) fn permit(&self, expected: Span) -> Permit {
+    pub(super) fn permit(&mut self, expected: Span) -> Permit {
+        self.rest_limit.take_if(|_| expected > WORK_MAX);
         self.work.fetch_add(expected.nanos(), Ordering::Relaxed);
         Permit { work: Arc::clone(&self.work), expected }
     }
@@ -70,9 +77,21 @@ impl Account {
         work == 0 || work + expected.nanos() <= WORK_MAX.nanos() || mutant!(WorkUnbounded)
     }
 
-    /// Whether a request has to rest. One that fits into the user's share of the log never does.
-    pub(super) fn rests(&self, expected: Span, now: Instant) -> bool {
-        expected > WORK_MAX && self.rests_until > Some(now)
+    /// Whether a request of the queue has to rest. The limit of the first one counts from the end
+    /// of the previous slow entry of this node, so each of them is followed by a rest.
+    pub(super) fn holds(&mut self, expected: Span, now: Instant) -> bool {
+        let follows_slow_entry = self.work.load(Ordering::Relaxed) > WORK_MAX.nanos();
+        if !follows_slow_entry && self.rests(expected, None, now) {
+            self.rest_limit.get_or_insert(rest_limit(expected, now));
+        }
+        self.rests(expected, self.rest_limit, now)
+    }
+
+    /// Whether a request with this `limit` has to rest. One that fits into the user's share of the
+    /// log never does.
+    pub(super) fn rests(&self, expected: Span, limit: Option<Instant>, now: Instant) -> bool {
+        let is_within_limit = limit.is_none_or(|it| now < it) || mutant!(RestUnbounded);
+        expected > WORK_MAX && self.rests_until > Some(now) && is_within_limit
     }
 
     /// Adds a rest as long as the entries that have just ended. A rest does not elapse while they
@@ -100,4 +119,10 @@ impl Drop for Permit {
             self.work.fetch_sub(self.expected.nanos(), Ordering::Relaxed);
         }
     }
+}
+
+/// The latest end of a request's rest that begins at `since` (S3). Entries of other nodes prolong
+/// the user's rest, and on a slower node they do so faster than it elapses.
+pub(super) fn rest_limit(expected: Span, since: Instant) -> Instant {
+    since.after(expected.per_mille(1000 * REST_TIMES_MAX).min(REST_MAX))
 }

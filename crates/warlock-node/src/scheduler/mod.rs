@@ -24,7 +24,7 @@ use warlock_store::entry::User;
 use warlock_store::{Addressee, StorageKind};
 
 pub use self::account::Permit;
-use self::account::{Account, Ask, Waiter};
+use self::account::{Account, Ask, Waiter, rest_limit};
 pub(crate) use self::costs::CostKey;
 use self::costs::Costs;
 pub(crate) use self::demand::Demand;
@@ -189,8 +189,12 @@ impl Scheduler {
         granted: &mut Vec<(Addressee, Permit)>,
     ) {
         let (mut is_next, mut passes_brake) = (true, occasion == Occasion::Tick);
-        for waiter in mem::take(&mut account.waiting).into_iter().filter(Waiter::is_wanted) {
-            let ask = Ask { obeys_brake: waiter.ask.obeys_brake && !passes_brake, ..waiter.ask };
+        for mut waiter in mem::take(&mut account.waiting).into_iter().filter(Waiter::is_wanted) {
+            // It has passed for good, or shorter requests could keep taking its room.
+            if waiter.ask.obeys_brake && mem::take(&mut passes_brake) {
+                waiter.ask.obeys_brake = false;
+            }
+            let ask = waiter.ask;
             let work = match self.judge((user, account), ask, is_next, now) {
                 Ok(work) => work,
                 Err(_) if occasion == Occasion::Outage => {
@@ -202,7 +206,6 @@ impl Scheduler {
                     continue;
                 }
             };
-            passes_brake &= !waiter.ask.obeys_brake;
             granted.push((waiter.client, account.permit(work.unwrap_or(Span::ZERO))));
         }
     }
@@ -217,7 +220,7 @@ impl Scheduler {
         now: Instant,
     ) -> Result<Option<Span>, Obstacle> {
         let need = self.need(user, ask.cost_key, ask.is_first_heavy);
-        if matches!(need, Need::Paced(work) if account.rests(work, now)) {
+        if matches!(need, Need::Paced(work) if account.holds(work, now)) {
             Err(Obstacle::Rest)
         } else if ask.obeys_brake && self.is_braking.load(Ordering::Relaxed) {
             Err(Obstacle::Brake)
@@ -228,10 +231,18 @@ impl Scheduler {
         }
     }
 
-    /// Whether a request with this key has to rest now.
-    pub(crate) fn rests(&self, user: User, key: Option<CostKey>, now: Instant) -> bool {
-        let rests = |cost| self.accounts.lock().get(&user).is_some_and(|it| it.rests(cost, now));
-        self.paced_cost(user, key).is_some_and(rests)
+    /// Whether a paused connection with this key has to rest now. It has waited `since` then.
+    pub(crate) fn rests(
+        &self,
+        user: User,
+        key: Option<CostKey>,
+        since: Instant,
+        now: Instant,
+    ) -> bool {
+        self.paced_cost(user, key).is_some_and(|cost| {
+            let limit = Some(rest_limit(cost, since));
+            self.accounts.lock().get(&user).is_some_and(|it| it.rests(cost, limit, now))
+        })
     }
 
     /// Records how long an entry has taken, from whatever node.

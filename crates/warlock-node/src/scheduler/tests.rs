@@ -90,6 +90,39 @@ fn slow_entries_from_three_nodes_together_leave_half_of_the_time_free() {
 }
 
 #[test]
+fn each_request_rests_within_its_limit_on_a_node_of_half_the_speed() {
+    for (took, limit) in [(40, 400), (200, 2000), (1000, 3000)] {
+        let scheduler = after_report_of(200);
+        scheduler.note_cost(SLOW, key("checkout"), Span::from_millis(took));
+        let _waiting = [1, 2].map(|it| ask(&scheduler, SLOW, "checkout", it));
+        let (mut turns, mut resumed) = (Vec::new(), None);
+        // The master rests for half of the time, and this node applies its reports all the time.
+        for now in (200..10_000).step_by(200) {
+            scheduler.note_slow(SLOW, at(now), Span::from_millis(200));
+            turns.extend(due(&scheduler, now).into_iter().map(|it| (it, now)));
+            assert!(due(&scheduler, now).is_empty(), "a rest follows each");
+            let rests = scheduler.rests(SLOW, Some(key("checkout")), at(0), at(now));
+            resumed = resumed.or((!rests).then_some(now));
+        }
+        assert_eq!((turns, resumed), (vec![(1, limit), (2, 2 * limit)], Some(limit)), "{took} ms");
+    }
+}
+
+#[test]
+fn a_costly_request_that_has_passed_the_brake_keeps_its_place() {
+    let scheduler = after_report_of(15);
+    let running = ask(&scheduler, SLOW, "report", 1);
+    scheduler.set_brake(true);
+    let client = Addressee { worker: 0, connection: ConnectionId(2) };
+    let (cost_key, bytes) = (Some(key("report")), SHARE_MIN + 1);
+    let long = Application { user: SLOW, client, cost_key, is_first_heavy: false, bytes };
+    let _waiting = [scheduler.apply(long, at(0)), ask(&scheduler, SLOW, "report", 3)];
+    assert!(scheduler.grant(at(0), Occasion::Tick).is_empty());
+    drop(running);
+    assert_eq!([due(&scheduler, 0), due(&scheduler, 0)], [[2], [3]]);
+}
+
+#[test]
 fn an_unmeasured_script_has_one_entry_until_that_is_measured() {
     for (took, next) in [(1, &[2, 3][..]), (15, &[2]), (50, &[])] {
         let scheduler = after_report_of(1000);
@@ -141,7 +174,7 @@ fn one_disturbed_measurement_has_no_script_rest_and_is_soon_forgotten() {
     let (scheduler, renewal) = (after_report_of(1000), key("renewal"));
     let mut costs = [0, 16, 0, 0, 0].into_iter().map(|took| {
         scheduler.note_cost(SLOW, renewal, Span::from_millis(took));
-        assert!(!scheduler.rests(SLOW, Some(renewal), at(0)));
+        assert!(!scheduler.rests(SLOW, Some(renewal), at(0), at(0)));
         scheduler.paced_cost(SLOW, Some(renewal)).map(Span::millis)
     });
     assert!(costs.by_ref().eq([None, Some(8), Some(4), Some(2), None]));

@@ -579,6 +579,7 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("S2", "LoneUserPaced", "a user without neighbours is paced"),
     simulated("S3", "DelayedOvertaken", "a request passes a delayed one of its connection"),
     simulated("S3", "PermitLeaks", "a permit stays in the account of its user"),
+    simulated("S3", "RestUnbounded", "entries of other nodes prolong a rest without end"),
     simulated("S4", "SlowStepEndsWaits", "the state gives a node up after 2 s of log time"),
     tested(
         "S4",

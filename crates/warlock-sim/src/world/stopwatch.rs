@@ -19,11 +19,18 @@ thread_local! {
     static NOW: Cell<Instant> = const { Cell::new(Instant::from_nanos(0)) };
     /// While a command is singled out: whether it is being applied.
     static IS_AT_SLOW: Cell<Option<bool>> = const { Cell::new(None) };
+    /// How many times as long that command takes on the node that applies a batch.
+    static SLOWNESS: Cell<u64> = const { Cell::new(1) };
 }
 
 /// Sets whether [`SLOW_COMMAND`] takes long on all nodes, and every other command no time.
 pub(super) fn single_out(is_on: bool) {
     IS_AT_SLOW.set(is_on.then_some(false));
+}
+
+/// Sets how many times as long [`SLOW_COMMAND`] takes from now on.
+pub(super) fn set_slowness(times: u64) {
+    SLOWNESS.set(times);
 }
 
 /// A clock by which commands take no time.
@@ -37,8 +44,8 @@ pub(super) fn slow() -> Instant {
 }
 
 fn read(usual: Span) -> Instant {
-    let step =
-        IS_AT_SLOW.get().map_or(usual, |is_slow| if is_slow { SLOW_STEP } else { Span::ZERO });
+    let slow = SLOW_STEP.per_mille(1000 * SLOWNESS.get());
+    let step = IS_AT_SLOW.get().map_or(usual, |is_slow| if is_slow { slow } else { Span::ZERO });
     NOW.replace(NOW.get().after(step))
 }
 

@@ -23,6 +23,11 @@ const WORKERS: usize = 8;
 /// those that follow their rests if the request is unlucky.
 const REPORTS_AHEAD_MAX: usize = 3;
 
+/// The reports of a job, and those that a slower node may apply while a request rests: the longest
+/// rest, if they follow each other without a gap, and those ahead of it in the log.
+const JOB_REPORTS: usize = 32;
+const REPORTS_PER_REST_MAX: usize = 15 + REPORTS_AHEAD_MAX;
+
 /// How long a reply may take, and how long accounts may take to return to zero.
 const PATIENCE: u64 = 60 * SECOND;
 
@@ -31,6 +36,8 @@ const PATIENCE: u64 = 60 * SECOND;
 pub(in super::super) struct Reports {
     /// Zero outside this step.
     each: u64,
+    /// The node that takes twice as long.
+    slower: Option<NodeIndex>,
     /// The node and the time of each application.
     applied: Vec<(NodeIndex, u64)>,
     /// What the batch that a node has just begun takes beyond the usual time.
@@ -42,15 +49,31 @@ impl Reports {
     pub(in super::super) fn note_batch(&mut self, index: NodeIndex, now: u64, batch: &Batch) {
         let mut spans = RequestSpans::default();
         self.extra = 0;
+        self.set_stopwatch(index);
         for (_, commands) in batch.entries().filter(|_| self.each > 0) {
             let mut entries = Entries::new(commands);
             while let Some(Ok((_, request))) = entries.next(&mut spans) {
                 if request.name() == SLOW_COMMAND.as_bytes() {
-                    self.extra += self.each;
+                    self.extra += self.each * self.slowness(index);
                     self.applied.push((index, now + self.extra));
                 }
             }
         }
+    }
+
+    /// Gives the stopwatch the speed of the node that is about to apply a batch.
+    pub(in super::super) fn set_stopwatch(&self, index: NodeIndex) {
+        stopwatch::set_slowness(self.slowness(index));
+    }
+
+    fn slowness(&self, index: NodeIndex) -> u64 {
+        if self.slower == Some(index) { 2 } else { 1 }
+    }
+
+    /// How many the node has applied while `call` waited for its reply.
+    fn ahead_of(&self, call: &SingleCall, node: NodeIndex) -> usize {
+        let waited = call.sent_ns..=call.outcome.as_ref().map_or(u64::MAX, |(_, at)| *at);
+        self.applied.iter().filter(|it| it.0 == node && waited.contains(&it.1)).count()
     }
 }
 
@@ -68,6 +91,9 @@ impl World {
         self.reports.each = 200 * MILLISECOND;
         self.report_alone(node)?;
         self.report_beside_others(node)?;
+        if node != master {
+            self.report_on_a_slower_node(master, node)?;
+        }
         self.reports.each = self.random.pick(&[2500, 12_000]) * MILLISECOND;
         self.wait_through_a_report(master, node)?;
         self.reports.each = 0;
@@ -119,16 +145,34 @@ impl World {
         let probes = Vec::from_iter(short.map(|(it, n)| self.call(node, it, n * 50 * MILLISECOND)));
         self.await_calls(&[&workers[..], &probes].concat())?;
         for call in probes.iter().map(|seat| self.call_at(*seat)) {
-            let waited = call.sent_ns..=call.outcome.as_ref().map_or(u64::MAX, |(_, at)| *at);
-            let ahead =
-                self.reports.applied.iter().filter(|it| it.0 == node && waited.contains(&it.1));
-            let (count, command) = (ahead.count(), &call.command);
+            let (count, command) = (self.reports.ahead_of(call, node), &call.command);
             let fault = format!("lets `{command}` wait for {count} reports");
             self.require(count <= REPORTS_AHEAD_MAX, node, &fault)?;
         }
         let is_overtaken =
             |seat: &usize| matches!(self.call_at(*seat).earlier[..], [_, Value::Bulk(_)]);
         self.require(!workers.iter().any(is_overtaken), node, "answers ahead of a delayed request")
+    }
+
+    /// S3: a request on a node of half the speed gets its turn while its user's job runs elsewhere.
+    fn report_on_a_slower_node(
+        &mut self,
+        master: NodeIndex,
+        node: NodeIndex,
+    ) -> Result<(), Violation> {
+        self.reports.slower = Some(node);
+        let job = [LOGIN].into_iter().chain([REPORT; JOB_REPORTS]).collect::<Vec<_>>().join("; ");
+        let seats = [
+            self.call(master, &format!("INCR visits; {job}"), 0),
+            self.call(node, &format!("{LOGIN}; {REPORT}"), 2 * SECOND),
+        ];
+        // The job takes half a minute, and none of its reports may be left for the next step.
+        self.await_calls(&seats[..1])?;
+        let have_succeeded = self.await_calls(&seats)?;
+        self.reports.slower = None;
+        let count = self.reports.ahead_of(self.call_at(seats[1]), node);
+        let fault = format!("lets a request rest for {count} reports of a faster node");
+        self.require(count <= REPORTS_PER_REST_MAX || !have_succeeded, node, &fault)
     }
 
     /// S4: a slow step beside an open offer ends no wait and no subscription.

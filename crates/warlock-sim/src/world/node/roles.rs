@@ -164,6 +164,7 @@ impl World {
         let Some(process) = &mut self.nodes[index].process else { return };
         let Some((mut work, is_done)) = process.work.take() else { return };
         if !is_done {
+            self.reports.set_stopwatch(index);
             work.run();
         }
         let slot = process.host.applied();

@@ -31,7 +31,9 @@ impl Pipeline {
     pub(crate) fn has_room_for_postponed(&mut self, turn: &Turn) -> bool {
         self.in_flight.note_heard(turn.now);
         let login = &self.state.login;
-        if turn.shared.scheduler.rests(login.user().tenant(), self.in_flight.cost_key(), turn.now) {
+        let (key, paused) =
+            (self.in_flight.cost_key(), *self.postponed.paused_since.get_or_insert(turn.now));
+        if turn.shared.scheduler.rests(login.user().tenant(), key, paused, turn.now) {
             return false;
         }
         // A client that sends its whole pipeline first would wait for the node, and this for it.
@@ -73,6 +75,7 @@ impl Pipeline {
         if !self.postponed.pop_awaited(id) {
             return false;
         }
+        self.postponed.paused_since = None;
         self.answer_oldest(reply, turn);
         while let Some(reply) = self.postponed.pop_early() {
             self.answer_oldest(&reply, turn);

@@ -16,6 +16,8 @@ pub(crate) struct Postponed {
     bytes: usize,
     /// Since when the connection has waited for the memory of its worker.
     pub(crate) starved_since: Option<Instant>,
+    /// Since when its oldest postponed command has waited to be resumed.
+    pub(crate) paused_since: Option<Instant>,
     /// It was not resumed, and had unsent replies then.
     pub(crate) awaits_reader: bool,
 }
