@@ -41,7 +41,7 @@ impl Scheduling {
         timesheet
             .costs
             .drain(..)
-            .for_each(|(user, key, took)| scheduler.note_cost(user, key, took));
+            .for_each(|(user, key, took)| scheduler.note_cost(user, key, took, now));
         timesheet.slow.drain(..).for_each(|(user, took)| scheduler.note_slow(user, now, took));
         let has_newcomer = !scheduler.neighbours.are_several()
             && timesheet.totals.keys().any(|user| Some(*user) != self.known);

@@ -246,8 +246,8 @@ impl Scheduler {
     }
 
     /// Records how long an entry has taken, from whatever node.
-    pub(crate) fn note_cost(&self, user: User, key: CostKey, took: Span) {
-        self.costs.note(user, key, took);
+    pub(crate) fn note_cost(&self, user: User, key: CostKey, took: Span, now: Instant) {
+        self.costs.note(user, key, took, now);
     }
 
     /// Has a user rest whose entries have just held the log up for so long.

@@ -22,7 +22,7 @@ fn key(script: &str) -> CostKey {
 fn after_report_of(milliseconds: u64) -> Scheduler {
     let (scheduler, took) = (Scheduler::default(), Span::from_millis(milliseconds));
     scheduler.neighbours.publish([SLOW, OTHER].into_iter());
-    scheduler.note_cost(SLOW, key("report"), took);
+    scheduler.note_cost(SLOW, key("report"), took, at(0));
     if milliseconds > 100 {
         scheduler.note_slow(SLOW, at(0), took);
     }
@@ -93,7 +93,7 @@ fn slow_entries_from_three_nodes_together_leave_half_of_the_time_free() {
 fn each_request_rests_within_its_limit_on_a_node_of_half_the_speed() {
     for (took, limit) in [(40, 400), (200, 2000), (1000, 3000)] {
         let scheduler = after_report_of(200);
-        scheduler.note_cost(SLOW, key("checkout"), Span::from_millis(took));
+        scheduler.note_cost(SLOW, key("checkout"), Span::from_millis(took), at(0));
         let _waiting = [1, 2].map(|it| ask(&scheduler, SLOW, "checkout", it));
         let (mut turns, mut resumed) = (Vec::new(), None);
         // The master rests for half of the time, and this node applies its reports all the time.
@@ -129,7 +129,7 @@ fn an_unmeasured_script_has_one_entry_until_that_is_measured() {
         let _resting = ask(&scheduler, SLOW, "report", 9);
         let [first, _second, _third] = [1, 2, 3].map(|it| ask(&scheduler, SLOW, "new", it));
         assert!(enters(&first) && due(&scheduler, 0).is_empty());
-        scheduler.note_cost(SLOW, key("new"), Span::from_millis(took));
+        scheduler.note_cost(SLOW, key("new"), Span::from_millis(took), at(0));
         drop(first);
         assert_eq!(due(&scheduler, 0), next, "{took} ms");
     }
@@ -148,7 +148,7 @@ fn a_new_script_does_not_wait_for_all_calls_of_a_slow_one() {
 fn heavy_commands_of_a_lone_user_take_turns_and_never_rest() {
     let scheduler = after_report_of(1000);
     scheduler.neighbours.publish([SLOW].into_iter());
-    scheduler.note_cost(SLOW, key("heavy"), Span::from_millis(1000));
+    scheduler.note_cost(SLOW, key("heavy"), Span::from_millis(1000), at(0));
     let [first, _waiting @ ..] = [1, 2, 3].map(|it| ask(&scheduler, SLOW, "heavy", it));
     assert!(enters(&first) && enters(&ask(&scheduler, SLOW, "report", 4)));
     assert!(due(&scheduler, 0).is_empty());
@@ -173,11 +173,34 @@ fn a_costly_heavy_command_runs_alone_only_on_a_backing_redis() {
 fn one_disturbed_measurement_has_no_script_rest_and_is_soon_forgotten() {
     let (scheduler, renewal) = (after_report_of(1000), key("renewal"));
     let mut costs = [0, 16, 0, 0, 0].into_iter().map(|took| {
-        scheduler.note_cost(SLOW, renewal, Span::from_millis(took));
+        scheduler.note_cost(SLOW, renewal, Span::from_millis(took), at(0));
         assert!(!scheduler.rests(SLOW, Some(renewal), at(0), at(0)));
         scheduler.paced_cost(SLOW, Some(renewal)).map(Span::millis)
     });
     assert!(costs.by_ref().eq([None, Some(8), Some(4), Some(2), None]));
+}
+
+#[test]
+fn a_mostly_quick_script_needs_the_room_of_its_slow_calls_until_those_are_minutes_old() {
+    for (quick_between, entries) in [(0, [1, 1, 2, 24]), (9, [1, 2, 4, 24]), (100, [24; 4])] {
+        let scheduler = after_report_of(1000);
+        let note =
+            |took, now| scheduler.note_cost(SLOW, key("mixed"), Span::from_millis(took), now);
+        for _ in 0..2 {
+            note(30, at(0));
+            (0..quick_between).for_each(|_| note(0, at(0)));
+        }
+        let entered = [0, 60_000, 120_000, 300_000].map(|now| {
+            (0..10_000).for_each(|_| note(0, at(now)));
+            assert!(!scheduler.rests(SLOW, Some(key("mixed")), at(0), at(0)));
+            let verdicts = Vec::from_iter((0..24).map(|it| ask(&scheduler, SLOW, "mixed", it)));
+            let count = verdicts.iter().filter(|it| enters(it)).count();
+            drop(verdicts);
+            assert!(due(&scheduler, 0).is_empty());
+            count
+        });
+        assert_eq!(entered, entries, "{quick_between} quick calls between two slow ones");
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ impl Desk {
         let desk = Self::with_lease_until(u64::MAX);
         let (scheduler, took) = (&desk.turn.shared.scheduler, Span::from_millis(milliseconds));
         scheduler.neighbours.publish([User::DEFAULT, User(2)].into_iter());
-        key_of(lines).inspect(|key| scheduler.note_cost(User::DEFAULT, *key, took));
+        key_of(lines).inspect(|key| scheduler.note_cost(User::DEFAULT, *key, took, desk.turn.now));
         if milliseconds > 100 {
             scheduler.note_slow(User::DEFAULT, desk.turn.now, took);
         }
@@ -83,7 +83,7 @@ fn a_short_or_a_new_script_does_not_pay_for_a_slow_command() {
     for is_known in [true, false] {
         let mut desk = Desk::having_measured("SUNIONSTORE a b c", 1000);
         let (scheduler, key) = (&desk.turn.shared.scheduler, key_of(SCRIPT).filter(|_| is_known));
-        key.inspect(|key| scheduler.note_cost(User::DEFAULT, *key, Span::ZERO));
+        key.inspect(|key| scheduler.note_cost(User::DEFAULT, *key, Span::ZERO, desk.turn.now));
         desk.ask(&format!("{SCRIPT}\r\n{SCRIPT}"));
         desk.execute();
         assert_eq!(desk.replies(), if is_known { ":1\r\n:2\r\n" } else { ":1\r\n" });
@@ -144,6 +144,7 @@ fn a_paused_connection_rests_only_if_its_commands_were_slow() {
             User::DEFAULT,
             key_of(SCRIPT).unwrap(),
             Span::from_millis(milliseconds),
+            now,
         );
         scheduler.note_slow(User::DEFAULT, now, Span::from_millis(1000));
         assert_eq!(desk.connection.pipeline.has_room_for_postponed(&desk.turn), !rests);
