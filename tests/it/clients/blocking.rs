@@ -249,6 +249,22 @@ fn what_is_pushed_right_behind_a_kill_does_not_go_to_its_victim() {
 }
 
 #[test]
+fn what_is_pushed_right_after_a_waiter_has_closed_stays_in_its_queue() {
+    let mut cluster = Cluster::builder().set("client.workers", "2").start();
+    let master = cluster.master();
+    let [one, two] = cluster.others(master)[..] else { panic!("three nodes") };
+    for (waits, pushes) in [(master, master), (one, one), (one, master), (one, two)] {
+        let mut producers = [(); 2].map(|()| cluster.node(pushes).connect());
+        for round in 0..20 {
+            let producer = &mut producers[round % 2];
+            parked(cluster.node(waits)).finish_sending();
+            producer.ok(&["RPUSH", "q", "job"]);
+            assert_eq!(producer.text(&["LPOP", "q"]), "job", "n{waits} waits, n{pushes} pushes");
+        }
+    }
+}
+
+#[test]
 fn the_keys_of_a_script_are_tracked() {
     let cluster = Cluster::start();
     let mut cache = cluster.node(1).connect();

@@ -128,8 +128,8 @@ impl Running {
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
         let (applying, applied) = ApplyThread::start(shared.store.clone())?;
         let (host, roles) = assemble(options, Arc::clone(&shared), machine, roles, timing, now);
-        let outlets =
-            Outlets { queues: front.queues.clone(), snapshots, fatal, handed_over, joins };
+        let (queues, waiters) = (front.queues.clone(), Arc::clone(&front.waiters));
+        let outlets = Outlets { queues, waiters, snapshots, fatal, handed_over, joins };
         let router = Router::new(settings, host, transport, boots, log, ballot, applying, outlets);
         let router = Rc::new(router);
         enter(&router, &shared, &membership, removed.as_deref());

@@ -291,6 +291,27 @@ fn the_core_hears_of_any_hang_up_behind_the_commands_of_that_client() {
 }
 
 #[test]
+fn a_waiter_is_cancelled_as_soon_as_it_hangs_up() {
+    for hang_up in [Connection::note_hang_up, Connection::end] {
+        for (lines, is_parked, is_cancelled) in [
+            ("BLPOP q 0", true, true),
+            ("BLPOP q 0", false, true),
+            ("LOCK.ACQUIRE l me PX 100 BLOCK 0\r\nBLPOP q 0", false, true),
+            ("SET k v\r\nBLPOP q 0", false, false),
+        ] {
+            let mut desk = Desk::with_lease_until(u64::MAX);
+            desk.ask(lines);
+            if is_parked {
+                desk.execute();
+            }
+            hang_up(&mut desk.connection, &mut desk.turn);
+            let last = desk.finish().last();
+            assert_eq!(matches!(last, Some(WorkerRequest::Cancel(_))), is_cancelled, "{lines}");
+        }
+    }
+}
+
+#[test]
 fn a_pause_of_writes_holds_no_transaction_that_only_reads() {
     for (command, passes) in [("GET k", true), ("SET k x", false)] {
         let mut desk = Desk::with_lease_until(u64::MAX);

@@ -23,6 +23,7 @@ mod socket;
 mod sockets;
 mod stream;
 mod unix;
+mod waiters;
 mod wire;
 mod worker;
 
@@ -52,6 +53,7 @@ pub(crate) use limits::BACKLOG;
 pub use listeners::Listeners;
 pub(crate) use relay::Relay;
 pub use unix::{SocketFile, SocketFileError};
+pub use waiters::Waiters;
 
 use accept::Acceptor;
 use process::Process;
@@ -62,6 +64,7 @@ use worker::Worker;
 pub struct FrontHandle {
     /// The queue of answers to each worker, by worker index.
     pub queues: Vec<Arc<AnswerQueue>>,
+    pub waiters: Arc<Waiters>,
     pub address: SocketAddr,
     halt: Arc<Halt>,
     acceptor: Arc<mio::Waker>,
@@ -100,6 +103,7 @@ pub fn start(
     front.unix_socket = listeners.unix_socket();
     let front = Arc::new(front);
     let (halt, mut prepared) = (Arc::new(Halt::default()), Vec::new());
+    let waiters = Arc::new(Waiters::new()?);
     for index in 0..front.workers {
         let turn = Turn::new(index, Arc::clone(&front), Arc::clone(&shared));
         prepared.push(Worker::new(
@@ -108,6 +112,7 @@ pub fn start(
             Arc::clone(&certificates),
             data_dir.clone(),
             asks.clone(),
+            Arc::clone(&waiters),
         )?);
     }
     let queues: Vec<_> = prepared.iter().map(|worker| Arc::clone(&worker.queue)).collect();
@@ -115,7 +120,8 @@ pub fn start(
     let acceptor =
         Acceptor::new(listeners, front, Arc::clone(&halt), shared, queues.clone(), refusals)?;
     let waker = Arc::clone(&acceptor.waker);
-    let mut handle = FrontHandle { queues, address, halt, acceptor: waker, threads: Vec::new() };
+    let mut handle =
+        FrontHandle { queues, waiters, address, halt, acceptor: waker, threads: Vec::new() };
     for (index, worker) in prepared.into_iter().enumerate() {
         let all = handle.queues.clone();
         handle.spawn(format!("client-io-{index}"), move || worker.run(&all))?;

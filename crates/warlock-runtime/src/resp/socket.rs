@@ -10,6 +10,7 @@ use warlock_store::Fetch;
 use super::jobs::CancelGuard;
 use super::limits::{FAREWELL, READS_PER_TURN};
 use super::stream::Stream;
+use super::waiters::Waiters;
 
 pub(super) struct Socket {
     pub(super) stream: Stream,
@@ -18,6 +19,9 @@ pub(super) struct Socket {
     readable: bool,
     /// The client has closed its side, or is gone.
     hung_up: bool,
+    /// It is among the [`Waiters`], and whether it has ever been.
+    is_waiter: bool,
+    is_watched: bool,
     /// Nothing more is sent, and what still comes is dropped until then.
     leaves_at: Option<Instant>,
     /// Bytes that were read, and that the connection gets when their keys have come from the disk.
@@ -49,6 +53,8 @@ impl Socket {
             // Bytes may have come before the socket was registered.
             readable: true,
             hung_up: false,
+            is_waiter: false,
+            is_watched: false,
             leaves_at: None,
             deferred: Vec::new(),
             is_fetching: false,
@@ -61,11 +67,35 @@ impl Socket {
         self.connection.memory() + self.deferred.len() + self.stream.memory()
     }
 
-    pub(super) fn note_event(&mut self, readable: bool, hung_up: bool) {
+    pub(super) fn note_event(&mut self, readable: bool, hung_up: bool, turn: &mut Turn) {
         self.readable |= readable || hung_up;
         self.hung_up |= hung_up;
         if hung_up {
-            self.connection.note_hang_up();
+            self.connection.note_hang_up(turn);
+        }
+    }
+
+    /// Tells the core thread whether the client waits, if that has changed.
+    #[inline]
+    pub(super) fn publish_wait(&mut self, waiters: &Waiters) {
+        if self.connection.is_waiter() == self.is_waiter {
+            return;
+        }
+        let id = self.connection.id();
+        self.is_waiter = !self.is_waiter;
+        if !self.is_waiter {
+            return waiters.remove(id);
+        }
+        waiters.insert(id);
+        if !std::mem::replace(&mut self.is_watched, true) {
+            waiters.watch(id, &self.stream.wire);
+        }
+    }
+
+    /// Tells the core thread that the socket is about to be closed.
+    pub(super) fn publish_closing(&self, waiters: &Waiters) {
+        if self.is_waiter {
+            waiters.note_closing(self.connection.id());
         }
     }
 
@@ -98,7 +128,7 @@ impl Socket {
             match self.stream.read(scratch) {
                 Ok((0, _)) => {
                     // With TLS, a stream can end while its socket stays open.
-                    self.note_event(true, true);
+                    self.note_event(true, true, turn);
                     self.connection.end(turn);
                 }
                 Ok((length, has_more)) => {

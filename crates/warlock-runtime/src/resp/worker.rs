@@ -28,6 +28,7 @@ use super::limits::{CLOSES_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_L
 use super::socket::{Served, Socket};
 use super::sockets::{Sockets, Work};
 use super::stream::Stream;
+use super::waiters::Waiters;
 use super::{Halt, nap, passer};
 use crate::process::clock;
 use crate::tls::Certificates;
@@ -47,6 +48,7 @@ pub(super) struct Worker {
     certificates: Arc<Certificates>,
     data_dir: AnchoredPath,
     asks: UnboundedSender<WorkerRequest>,
+    waiters: Arc<Waiters>,
     /// The thread that runs reads on the backing Redis, if there is one.
     passer: Option<Sender<Reads>>,
     sockets: Sockets,
@@ -75,6 +77,7 @@ impl Worker {
         certificates: Arc<Certificates>,
         data_dir: AnchoredPath,
         asks: UnboundedSender<WorkerRequest>,
+        waiters: Arc<Waiters>,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKE)?;
@@ -91,6 +94,7 @@ impl Worker {
             certificates,
             data_dir,
             asks,
+            waiters,
             sockets: Sockets::default(),
             turn,
             spare_list: Vec::new(),
@@ -114,10 +118,10 @@ impl Worker {
                 events = Events::with_capacity(sources.next_power_of_two());
             }
             self.await_events(&mut events);
+            self.turn.begin();
             self.note_events(&events);
             // Whatever it was woken for is looked at now.
             self.woken = false;
-            self.turn.begin();
             self.resume_closing();
             self.take_answers();
             let has_ordered = self.turn.has_new_orders();
@@ -232,7 +236,8 @@ impl Worker {
             }
             let place = event.token().0;
             let Some(socket) = self.sockets.get(place) else { continue };
-            socket.note_event(event.is_readable(), event.is_read_closed() || event.is_error());
+            let hung_up = event.is_read_closed() || event.is_error();
+            socket.note_event(event.is_readable(), hung_up, &mut self.turn);
             if event.is_writable() && socket.connection.unsent() > 0 {
                 self.sockets.list(Work::Flush, place);
             }
@@ -469,6 +474,7 @@ impl Worker {
         let Some(socket) = self.sockets.start(Work::Flush, place) else { return };
         // A client that has its reply must no longer be listed as blocked.
         socket.connection.publish_unblocked();
+        socket.publish_wait(&self.waiters);
         let sent = socket.connection.flush(&mut socket.stream, &mut self.turn);
         if sent.is_err() || socket.is_deserted() {
             return self.close(place, None);
@@ -580,6 +586,7 @@ impl Worker {
             let client = socket.connection.client().id();
             tracing::warn!(client, reason, "closing a client connection");
         }
+        socket.publish_closing(&self.waiters);
         socket.connection.say_farewell(&mut socket.stream);
         socket.connection.abandon(&mut self.turn);
         self.send_asks();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
-use warlock_node::api::worker::Answer;
+use warlock_node::api::worker::{Answer, WorkerRequest};
 use warlock_node::apply::backlog::vote_delay;
 use warlock_node::assembly::{self, Embedder, Screening};
 use warlock_node::{
@@ -34,7 +34,7 @@ use super::members::{PendingJoins, Retirement};
 use super::roles;
 use crate::peer::{BootBook, Transport, Votes};
 use crate::process::clock;
-use crate::resp::AnswerQueue;
+use crate::resp::{AnswerQueue, Waiters};
 
 const SUPPORTED: FeatureVersion = FeatureVersion::new(warlock_store::FEATURE_VERSION);
 
@@ -45,6 +45,7 @@ const YIELDING_BYTES: usize = 1024;
 pub struct Outlets {
     /// One for each worker.
     pub queues: Vec<Arc<AnswerQueue>>,
+    pub waiters: Arc<Waiters>,
     pub snapshots: SnapshotHandle,
     pub fatal: UnboundedSender<Fatal>,
     pub handed_over: UnboundedSender<()>,
@@ -134,6 +135,27 @@ impl Router {
         effects.drain(..).for_each(|effect| assembly::route_effect(&mut &*self, effect));
         self.effects.replace(effects);
         outcome
+    }
+
+    /// Passes the request of a worker to the host.
+    pub(super) fn handle_ask(&self, request: WorkerRequest) {
+        if let WorkerRequest::Cancel(connection) = &request {
+            self.outlets.waiters.remove(*connection);
+        } else if matches!(request, WorkerRequest::Write(_)) {
+            self.cancel_departed();
+        }
+        self.with_host(|host, now, out| host.handle_ask(now, request, out));
+    }
+
+    /// Cancels the blocked clients that have hung up, ahead of all that this node proposes later.
+    #[inline]
+    fn cancel_departed(&self) {
+        if self.outlets.waiters.is_empty() {
+            return;
+        }
+        for request in self.outlets.waiters.take_departed().into_iter().map(WorkerRequest::Cancel) {
+            self.with_host(|host, now, out| host.handle_ask(now, request, out));
+        }
     }
 
     /// Delivers a message to the roles that it is for.
@@ -283,6 +305,10 @@ impl Router {
             }
             Output::Notify(notice) => {
                 let began = matches!(notice, Notice::Apply { .. }).then(clock::now);
+                if began.is_some() {
+                    // The batch may offer an element to a client of this node.
+                    self.cancel_departed();
+                }
                 assembly::handle_notice(&mut &**self, notice);
                 if let Some(began) = began {
                     let now = clock::now();

@@ -46,7 +46,7 @@ pub fn spawn(
 
 async fn run_requests(router: Rc<Router>, mut queue: UnboundedReceiver<WorkerRequest>) {
     while let Some(request) = queue.recv().await {
-        router.with_host(|host, now, out| host.handle_ask(now, request, out));
+        router.handle_ask(request);
     }
 }
 

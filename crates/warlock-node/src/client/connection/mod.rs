@@ -149,8 +149,10 @@ impl Connection {
     }
 
     /// Records that the client has closed its side, possibly behind bytes that are still unread.
-    pub const fn note_hang_up(&mut self) {
+    /// Call it before any connection of the turn receives its bytes.
+    pub fn note_hang_up(&mut self, turn: &mut Turn) {
         self.pipeline.arrivals.note_hang_up();
+        self.pipeline.withdraw_wait(turn);
     }
 
     /// Handles the end of the client's stream. Its requests are still answered, except those that
@@ -318,6 +320,13 @@ impl Connection {
     #[must_use]
     pub const fn is_parked(&self) -> bool {
         self.pipeline.wait.is_blocked()
+    }
+
+    /// Whether the client is blocked or about to be, and has to be cancelled when it hangs up.
+    #[inline]
+    #[must_use]
+    pub fn is_waiter(&self) -> bool {
+        self.pipeline.is_waiter()
     }
 
     /// Whether commands wait for their replies from the log.

@@ -170,6 +170,7 @@ impl Pipeline {
     /// `CLIENT PAUSE` or the scheduler holds them and the client may have given up.
     pub(super) fn hang_up(&mut self, turn: &mut Turn) -> bool {
         self.report_hang_up(turn);
+        self.withdraw_wait(turn);
         let has_writes = self.deferred.as_ref().is_some_and(|deferred| deferred.has_barrier());
         let will_pause = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read });
         let is_paused = self.reason == Some(Reason::Pause)
@@ -179,6 +180,23 @@ impl Pipeline {
             self.drop_deferred_and_close();
         }
         is_paused
+    }
+
+    /// Takes a client that has hung up out of its queue, ahead of every command that is read later.
+    /// A command that finds its element without waiting is still answered.
+    pub(super) fn withdraw_wait(&mut self, turn: &mut Turn) {
+        if self.is_waiter() {
+            self.with_pushes(|it| it.cancel(turn));
+        }
+    }
+
+    /// Whether a command is blocked, or all commands in the log may block. Cancelling the
+    /// connection then drops no other command.
+    #[inline]
+    pub(super) fn is_waiter(&self) -> bool {
+        let has_no_other =
+            || self.in_flight.unanswered() <= self.tentative.len() + 1 && self.postponed.len() == 0;
+        self.wait.is_blocked() || (self.subscriptions.may_block() && has_no_other())
     }
 
     /// Withdraws everything that was requested for a connection that has closed.

@@ -58,7 +58,7 @@ fn a_request_may_have_waited_through_a_pause_or_a_long_turn() {
 #[test]
 fn the_request_of_a_client_that_has_hung_up_may_be_as_old_as_the_previous_read() {
     let mut desk = Desk::with_log_clock();
-    desk.connection.note_hang_up();
+    desk.connection.note_hang_up(&mut desk.turn);
     assert_eq!(desk.receive_at(5000, ACQUIRE), Some(1000));
 }
 

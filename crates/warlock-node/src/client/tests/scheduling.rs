@@ -94,7 +94,7 @@ fn a_short_or_a_new_script_does_not_pay_for_a_slow_command() {
 fn a_paced_pipeline_keeps_its_order_and_is_completed_after_a_half_close() {
     let mut desk = Desk::having_measured(SCRIPT, 15);
     desk.ask(&format!("{SCRIPT}\r\n{SCRIPT}\r\nINCR n\r\nMULTI\r\n{SCRIPT}\r\nEXEC\r\nGET n"));
-    desk.connection.note_hang_up();
+    desk.connection.note_hang_up(&mut desk.turn);
     desk.connection.end(&mut desk.turn);
     for replies in [":1\r\n", ":2\r\n:3\r\n+OK\r\n+QUEUED\r\n", "*1\r\n:4\r\n$1\r\n4\r\n"] {
         assert_eq!(desk.tick(500), 0, "one is in the log");

@@ -124,7 +124,7 @@ impl Pipeline {
 
     /// Ends the wait of a client that the state machine has removed from its queues.
     pub(crate) fn on_forgotten(&mut self, reason: &str, turn: &mut Turn) {
-        if turn.stopping && self.wait.is_blocked() {
+        if (turn.stopping || self.arrivals.has_hung_up()) && self.wait.is_blocked() {
             self.wait.end(&turn.front);
             return self.drop_deferred_and_close();
         }

@@ -44,7 +44,7 @@ fn guesses_delay_further_connections_of_their_address_and_nobody_else() {
     for _ in 0..100 {
         desk.reconnect(GUESSER, Origin::default());
         assert_eq!(desk.ask("AUTH bob secret"), "");
-        desk.connection.note_hang_up();
+        desk.connection.note_hang_up(&mut desk.turn);
         assert!(desk.is_closed(), "a guess that was left behind is dropped");
     }
     desk.reconnect(GUESSER, Origin::default());
