@@ -31,7 +31,8 @@ fn what_grows_is_refused_and_the_rest_goes_on() {
         }
     });
     // A long value takes up to a fifth more than its bytes.
-    assert!(stored >= MEMORY_MAX / 60_000, "{stored} were stored");
+    let fitting = MEMORY_MAX / 60_000..=MEMORY_MAX / 50_000;
+    assert!(fitting.contains(&stored), "{stored} were stored");
     let status = cluster.node(1).status().unwrap();
     assert_eq!(status["nodes"][0]["memory_full"].as_bool(), Some(true), "{status}");
 
@@ -52,8 +53,7 @@ fn what_grows_is_refused_and_the_rest_goes_on() {
     });
     assert_eq!(client.ok(&["STRLEN", "upload:1"]), Value::Integer(50_000));
     assert_eq!(client.ok(&["EXPIRE", "upload:1", "1000"]), Value::Integer(1));
-    // Nodes tell each other with the next heartbeat, so there is some more than the limit.
-    for number in 2..stored {
+    for number in 2..5 {
         assert_eq!(client.ok(&["DEL", &format!("upload:{number}")]), Value::Integer(1));
     }
     eventually("there is memory again", || client.fate(&["SET", "upload:2", &value]).done());

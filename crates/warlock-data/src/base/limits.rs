@@ -35,6 +35,9 @@ pub const WATCHES_MAX: usize = 1_000_000;
 /// Bytes of a `WATCH` that does not take long.
 pub(crate) const SHORT_WATCH: usize = 512;
 
+/// Bytes of the name under which a part of a command is kept.
+pub const PART_NAME_LENGTH: usize = 2 + 16 + 8;
+
 /// How long a part of a command is kept, in case its node dies before it has sent the rest.
 pub const PART_KEPT_MS: u64 = 20 * 60 * 1000;
 
@@ -192,7 +195,10 @@ pub const QUOTAS_MAX: usize = 256;
 /// Limit (memory): Bytes of the prefix of a quota. A longer one is refused.
 pub const QUOTA_PREFIX_MAX: usize = 1024;
 
-/// Scripts that have begun to write may exceed a quota by one part in so many, or by so many bytes.
+/// Bytes by which a transaction that has begun with room may exceed the memory limit.
+pub const TRANSACTION_EXCESS_BYTES: u64 = 1024 * 1024;
+
+/// One request may exceed a quota by one part in so many, or by so many bytes.
 pub const QUOTA_EXCESS_SHARE: u64 = 8;
 pub const QUOTA_EXCESS_BYTES_LEAST: u64 = 1024 * 1024;
 

@@ -201,6 +201,9 @@ features! {
     /// An outage that a majority has measured counts against keys, and locks and sessions get its
     /// time back. Before, it counts only if every voter has measured it.
     CountedOutages since 6,
+    /// The first command that finds the memory full is refused, a request cannot take a quota far
+    /// beyond its limit, and the parts of long commands do not count as data.
+    ExactLimits since 6,
 }
 
 #[cfg(test)]

@@ -86,6 +86,13 @@ pub fn awaits_victims(keyspace: &Keyspace) -> bool {
     policy.is_by_use() && state.is_full() && (unpinned_volatile(state) > 0 || has_any_key())
 }
 
+/// Whether the policy finds no key to evict. Where it takes any key, what a client writes can be
+/// evicted in turn.
+pub fn has_no_victim(state: &State) -> bool {
+    let policy = state.settings.eviction;
+    policy == Policy::None || (!policy.takes_any_key() && unpinned_volatile(state) == 0)
+}
+
 fn has_unpinned(scope: &mut Scope<'_>) -> bool {
     let keys = |scope: &Scope<'_>, table: usize| scope.state().stats.databases[table].keys;
     (0..DATABASES).any(|table| {

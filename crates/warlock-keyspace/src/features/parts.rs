@@ -1,8 +1,8 @@
 //! Stores the parts of a long command until its last entry arrives.
 //!
 //! A long command would delay everything after it in the log, so it is split into several entries.
-//! The parts are items of a hidden database: snapshots, digests and memory accounting cover them,
-//! and abandoned ones expire.
+//! The parts are items of a hidden database: snapshots and digests cover them, and abandoned ones
+//! expire. The memory limit does not count them.
 //!
 //! The same database records which node may discard its state. Only one may at a time, because each
 //! relies on the state of the others.
@@ -15,7 +15,8 @@ use crate::keyspace::scope::Scope;
 
 pub fn keep(scope: &mut Scope<'_>, name: &[u8], part: &[u8]) {
     let deadline = Deadline::new(scope.moment.log_ms() + PART_KEPT_MS, false);
-    scope.put_string(scope.key(name), part, Some(deadline));
+    let key = scope.key(name);
+    scope.change_part(key, |scope| scope.put_string(key, part, Some(deadline)));
 }
 
 pub fn allow_reset(scope: &mut Scope<'_>, node: &[u8]) -> bool {
@@ -38,7 +39,7 @@ pub fn take<'a>(scope: &mut Scope<'_>, names: impl Iterator<Item = &'a [u8]>) ->
             (None, _) => whole = None,
             (Some(_), None) => {}
         }
-        scope.remove(key);
+        scope.change_part(key, |scope| _ = scope.remove(key));
     }
     whole
 }

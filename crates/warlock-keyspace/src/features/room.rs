@@ -2,8 +2,10 @@
 //! the [reserve](crate::keyspace::reserve) in a hidden record.
 
 use warlock_data::base::error::{NO_ROOM, OVERFULL};
+use warlock_data::base::limits::TRANSACTION_EXCESS_BYTES;
 use warlock_data::base::version::Feature;
 
+use super::eviction;
 use super::settings::{get, put};
 use crate::keyspace::Keyspace;
 use crate::keyspace::reserve::{Need, Scarcity, Shortage, Sizes};
@@ -16,7 +18,8 @@ use crate::keyspace::state::State;
 pub enum Threshold {
     /// As soon as the memory or the disks are full, because its node could not judge it.
     Limit,
-    /// When the log has recorded that the memory is full, because its node has admitted it.
+    /// As soon as the memory is full, because its node has judged the disks. Before
+    /// [`Feature::ExactLimits`], when the log has recorded that the memory is full.
     Recorded,
     /// When the data is far beyond its limit, because Redis lets such a step exceed the limit.
     Excess,
@@ -32,11 +35,30 @@ impl Threshold {
             false => state.is_full() && state.settings.keeps_reserve(),
         };
         match self {
-            Self::Limit => state.lacks_room(),
-            Self::Recorded => scope.is_overfull() || (state.shortage.is_some() && is_on_reserve()),
+            Self::Limit => state.is_short() && (state.lacks_room() || is_at_limit(scope)),
+            Self::Recorded => {
+                scope.is_overfull()
+                    || (state.shortage.is_some() && is_on_reserve())
+                    || is_at_limit(scope)
+            }
             Self::Excess => scope.is_overfull(),
         }
     }
+}
+
+/// Whether the data has reached its limit, and no eviction will make room. As in Redis, a
+/// transaction that has begun with room finishes, unless it goes far beyond the limit.
+#[cold]
+fn is_at_limit(scope: &Scope<'_>) -> bool {
+    let (state, shared) = (scope.state(), scope.shared);
+    let Some(most) = state.memory_max else { return false };
+    let had_room = state.undo.is_some() && state.reserve.settled.total() < most;
+    // Histories give way only when the entry has ended.
+    let excess = if had_room { TRANSACTION_EXCESS_BYTES + state.stats.history_bytes() } else { 0 };
+    shared.has(Feature::ExactLimits)
+        && shared.backend.is_metered()
+        && state.stats.used_bytes >= most.saturating_add(excess)
+        && eviction::has_no_victim(state)
 }
 
 /// Admits a step that may add to the state, or returns the error reply.

@@ -1,13 +1,14 @@
 //! The quotas of key prefixes, and the sums of their keys (T8).
 //!
-//! Every change of a key updates the sums. An entry is judged by the sums from before it, so that
-//! no transaction is stopped by its own writes.
+//! Every change of a key updates the sums. A command is judged by the sums from before its entry,
+//! so that a transaction is stopped by its own writes only far beyond the limit.
 
 use std::collections::BTreeSet;
 use std::mem;
 
 use warlock_data::base::limits::{DATABASES, QUOTA_EXCESS_BYTES_LEAST, QUOTA_EXCESS_SHARE};
 use warlock_data::base::placement::{Hasher, Key};
+use warlock_data::base::version::{Feature, Version};
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
@@ -161,14 +162,38 @@ impl Quotas {
         self.place_of(key).map(|place| &self.all[place]).filter(|quota| quota.is_full())
     }
 
-    /// A quota that was far beyond its limit, and that the current entry has grown.
-    pub fn overrun(&self) -> Option<&Quota> {
-        let is_overrun = |quota: &&Quota| {
-            let excess = (quota.max_bytes / QUOTA_EXCESS_SHARE).max(QUOTA_EXCESS_BYTES_LEAST);
-            let end = quota.max_bytes.saturating_add(excess);
-            quota.settled_bytes >= end && quota.used_bytes() > quota.settled_bytes
+    /// The quota of `key`, if it has one that is enforced.
+    pub fn of(&self, key: &[u8]) -> Option<&Quota> {
+        self.place_of(key).map(|place| &self.all[place]).filter(|quota| quota.is_counted())
+    }
+
+    /// Whether there is none.
+    #[inline]
+    pub const fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Whether the current entry has changed one.
+    #[inline]
+    pub const fn is_any_changed(&self) -> bool {
+        !self.unsettled.is_empty()
+    }
+
+    /// A quota that the current entry has grown, and that is far beyond its limit. One that was
+    /// full counts only if the entry `has_forced` a write that a full quota refuses, so that
+    /// consumers go on.
+    pub fn overrun(&self, has_forced: bool, version: Version) -> Option<&Quota> {
+        let is_overrun = |quota: &Quota| {
+            let (before, now) = (quota.settled_bytes, quota.used_bytes());
+            let end = excess_end(quota.max_bytes);
+            let is_far = match version.has(Feature::ExactLimits) {
+                true => now >= end && (has_forced || !quota.is_full()) && quota.is_counted(),
+                false => before >= end && has_forced,
+            };
+            is_far && now > before
         };
-        self.all.iter().find(is_overrun)
+        let places = self.unsettled.iter().filter(|place| is_overrun(&self.all[**place]));
+        places.min().map(|place| &self.all[*place])
     }
 
     pub(crate) fn place_of(&self, key: &[u8]) -> Option<usize> {
@@ -183,18 +208,22 @@ impl Quota {
         Self { prefix, max_bytes, counted_to, sums: [0; DATABASES], settled_bytes: 0 }
     }
 
+    pub fn prefix(&self) -> &[u8] {
+        &self.prefix
+    }
+
     pub fn covers(&self, key: &[u8]) -> bool {
         key.starts_with(&self.prefix)
     }
 
     /// The error reply to a command that it refuses.
     pub fn refusal(&self) -> String {
-        format!(
-            "OOM the quota of {} bytes for the prefix '{}' is full: the command was not executed. \
-             Delete keys, or raise it with `warlock-admin quota set`",
-            self.max_bytes,
-            shown_prefix(&self.prefix)
-        )
+        refusal(&self.prefix, self.max_bytes, self.is_full())
+    }
+
+    /// Whether it is far beyond its limit once `added` bytes have replaced `removed` ones.
+    pub fn is_overrun_by(&self, added: u64, removed: u64) -> bool {
+        added > removed && self.used_bytes() + (added - removed) >= excess_end(self.max_bytes)
     }
 
     pub(crate) fn usage(&self) -> QuotaUse {
@@ -219,7 +248,33 @@ impl Quota {
     }
 }
 
+/// The use that no request may cause, under a quota of `max_bytes`.
+fn excess_end(max_bytes: u64) -> u64 {
+    max_bytes.saturating_add((max_bytes / QUOTA_EXCESS_SHARE).max(QUOTA_EXCESS_BYTES_LEAST))
+}
+
+fn refusal(prefix: &[u8], max_bytes: u64, is_full: bool) -> String {
+    let state = if is_full { "is full" } else { "has no room for so much" };
+    format!(
+        "OOM the quota of {max_bytes} bytes for the prefix '{}' {state}: the command was not \
+         executed. Delete keys, or raise it with `warlock-admin quota set`",
+        shown_prefix(prefix)
+    )
+}
+
 impl QuotaUse {
+    /// Whether a request with so many bytes for it could not run even if it were empty.
+    #[must_use]
+    pub fn is_too_small_for(&self, bytes: u64) -> bool {
+        self.is_counted && bytes >= excess_end(self.max_bytes)
+    }
+
+    /// The error reply to such a request.
+    #[must_use]
+    pub fn refusal(&self) -> String {
+        refusal(&self.prefix, self.max_bytes, self.used_bytes >= self.max_bytes)
+    }
+
     /// The prefix for people.
     #[must_use]
     pub fn shown_prefix(&self) -> String {

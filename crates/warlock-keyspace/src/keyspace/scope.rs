@@ -17,6 +17,7 @@ pub mod editor;
 pub mod feeding;
 pub mod observers;
 pub mod shard_locks;
+mod staging;
 pub mod statistics;
 pub mod uses;
 

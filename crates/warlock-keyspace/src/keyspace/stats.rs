@@ -19,7 +19,7 @@ use crate::keyspace::records;
 #[derive(Debug, Default)]
 pub struct KeyspaceStats {
     pub databases: [DatabaseStats; TABLES],
-    /// What all items take in memory.
+    /// What all items take in memory, except those that are [staged](Self::staged_bytes).
     pub used_bytes: u64,
     /// A bit for each table that may have deadlines. Every batch looks for the first one.
     timed: u32,
@@ -38,8 +38,10 @@ pub struct DatabaseStats {
     pub deadlines: Deadlines,
     /// Of each hash with fields that expire, the deadline of the first one by each clock.
     fields: Deadlines,
-    /// What the items of this database take in memory.
+    /// What the items of this database take in memory, without `staged_bytes`.
     pub used_bytes: u64,
+    /// What the parts of long commands take. They are no data, so no memory limit counts them.
+    staged_bytes: u64,
     pub(crate) histories: Histories,
 }
 
@@ -220,13 +222,14 @@ impl DatabaseStats {
             deadlines,
             fields,
             used_bytes,
+            staged_bytes: 0,
             histories: Histories::default(),
         }
     }
 
     /// How many keys and long ones there are, the sum of their digests, and what they take.
     pub const fn totals(&self) -> [u64; 4] {
-        [self.keys, self.long, self.digest, self.used_bytes]
+        [self.keys, self.long, self.digest, self.used_bytes + self.staged_bytes]
     }
 
     fn has_deadlines(&self) -> bool {
@@ -328,6 +331,19 @@ impl KeyspaceStats {
                 db_stats.fields.remove((deadline, hash, false));
             }
         }
+    }
+
+    /// What the parts of long commands take in memory.
+    pub const fn staged_bytes(&self) -> u64 {
+        self.databases[PARTS].staged_bytes
+    }
+
+    /// Leaves so many bytes of the hidden records out of the size of the data.
+    pub(crate) const fn set_staged_bytes(&mut self, bytes: u64) {
+        let hidden = &mut self.databases[PARTS];
+        hidden.used_bytes = hidden.used_bytes + hidden.staged_bytes - bytes;
+        self.used_bytes = self.used_bytes + hidden.staged_bytes - bytes;
+        hidden.staged_bytes = bytes;
     }
 
     /// Database `db` has other keys altogether; gives what its account was.

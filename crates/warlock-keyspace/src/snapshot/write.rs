@@ -92,7 +92,8 @@ impl SnapshotStream {
         }
         state.saving.image = Some(Arc::clone(&image));
         state.saving.images += 1;
-        let (sum, bytes) = (state.stats.digest(), state.stats.used_bytes);
+        let sum = state.stats.digest();
+        let bytes = state.stats.used_bytes + state.stats.staged_bytes();
         Self {
             rdb: shared.redis.as_ref().map(|redis| (redis.save(), 0)),
             shared: Arc::clone(shared),

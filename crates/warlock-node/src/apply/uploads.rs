@@ -52,6 +52,8 @@ struct Upload {
     began: Instant,
     /// It will not be executed, and waits only for its turn to be refused.
     is_lost: bool,
+    /// Its error reply, if it was lost from the start.
+    refusal: Option<String>,
     /// How much of the entry was given to the log.
     sent: usize,
     /// How much of it the log has.
@@ -122,15 +124,16 @@ impl Uploads {
         self.waiting.is_empty() && self.in_flight.is_empty() && self.running.is_empty()
     }
 
-    /// Takes a chunk of one command.
-    pub(crate) fn begin(&mut self, now: Instant, chunk: Chunk) {
+    /// Takes a chunk of one command. With a `refusal`, no part of it is sent.
+    pub(crate) fn begin(&mut self, now: Instant, chunk: Chunk, refusal: Option<String>) {
         self.busy.get_or_insert((now, 0));
         let (number, names) = (self.next, Vec::new());
         self.next += 1;
         let length = chunk.entries.len();
         let kept = if length < self.long_command { length } else { 0 };
-        let (began, is_lost) = (now, false);
-        self.waiting.push_back(Upload { number, chunk, began, is_lost, sent: kept, kept, names });
+        let (began, is_lost) = (now, refusal.is_some());
+        let upload = Upload { number, chunk, began, is_lost, refusal, sent: kept, kept, names };
+        self.waiting.push_back(upload);
     }
 
     /// Sets the round trips that a write of this node needs.
@@ -299,9 +302,9 @@ impl Uploads {
         self.waiting.iter_mut().for_each(|upload| upload.is_lost |= is_meant(upload));
     }
 
-    /// Gives a lost command back, once its turn has come.
-    pub(crate) fn next_lost(&mut self, now: Instant) -> Option<Chunk> {
-        self.give_up(now, |upload| upload.is_lost)
+    /// Gives a lost command back, once its turn has come, with its own refusal if it has one.
+    pub(crate) fn next_lost(&mut self, now: Instant) -> Option<(Chunk, Option<String>)> {
+        self.give_up(now, |upload| upload.is_lost).map(|upload| (upload.chunk, upload.refusal))
     }
 
     /// Gives a command back that will not be in the log within `patience`, as far as can be seen.
@@ -322,16 +325,16 @@ impl Uploads {
             let takes = now.since(upload.began).plus(time_of(ahead));
             (takes > patience && refusable.contains(&index)).then_some((upload.number, takes))
         })?;
-        let chunk = self.give_up(now, |upload| upload.number == number)?;
+        let chunk = self.give_up(now, |upload| upload.number == number)?.chunk;
         let alone = time_of(chunk.entries.len());
         Some(Hopeless { chunk, takes, alone })
     }
 
-    fn give_up(&mut self, now: Instant, is_meant: impl Fn(&Upload) -> bool) -> Option<Chunk> {
+    fn give_up(&mut self, now: Instant, is_meant: impl Fn(&Upload) -> bool) -> Option<Upload> {
         let (index, _) = self.refusable().find(|(_, upload)| is_meant(upload))?;
         let upload = self.take(now, index)?;
         self.orphans.extend_from_slice(&upload.names);
-        Some(upload.chunk)
+        Some(upload)
     }
 }
 
@@ -399,7 +402,7 @@ mod tests {
     #[test]
     fn a_command_is_named_when_all_its_parts_are_there() {
         let mut log = Log::new();
-        log.0.begin(at(0), chunk(5, 2 * LENGTH));
+        log.0.begin(at(0), chunk(5, 2 * LENGTH), None);
         assert_eq!(log.go_on(0), 1, "one part, as nothing is known of the way");
         log.0.applied(at(1), Slot::FIRST, 1, origin(41));
         assert_eq!(log.go_on(1), 1);
@@ -416,7 +419,7 @@ mod tests {
     #[test]
     fn the_slowest_voter_that_keeps_up_sets_the_pace() {
         let (mut log, voters) = (Log::new(), [NodeId::new(2), NodeId::new(3)]);
-        log.0.begin(at(0), chunk(5, 2 * PARTS_BEHIND_MAX));
+        log.0.begin(at(0), chunk(5, 2 * PARTS_BEHIND_MAX), None);
         let held = |slots: [u64; 2]| voters.into_iter().zip(slots.map(Slot::new));
         let mut time = 0;
         let mut slot = 100;
@@ -438,14 +441,14 @@ mod tests {
     #[test]
     fn of_what_fails_nothing_is_kept() {
         let mut log = Log::new();
-        log.0.begin(at(0), chunk(5, 3 * LENGTH));
+        log.0.begin(at(0), chunk(5, 3 * LENGTH), None);
         log.go_on(0);
         log.0.applied(at(1), Slot::FIRST, 1, origin(41));
         log.go_on(1);
         log.0.failed(9);
         assert!(log.0.next_lost(at(1)).is_none(), "somebody else's ticket");
         log.0.failed(2);
-        assert_eq!(log.0.next_lost(at(1)).expect("a part of it").calls.len(), 1);
+        assert_eq!(log.0.next_lost(at(1)).expect("a part of it").0.calls.len(), 1);
         while log.0.in_flight.pop_front().is_some() {}
         assert_eq!(log.go_on(2), 1, "the first part is to be dropped");
         assert!(log.0.is_idle());
@@ -454,7 +457,7 @@ mod tests {
     #[test]
     fn what_nobody_waits_for_is_forgotten() {
         let mut log = Log::new();
-        log.0.begin(at(0), chunk(5, 3 * LENGTH));
+        log.0.begin(at(0), chunk(5, 3 * LENGTH), None);
         log.go_on(0);
         log.0.forget(0, ConnectionId(6));
         assert!(log.0.next_lost(at(0)).is_none());
@@ -466,12 +469,21 @@ mod tests {
     }
 
     #[test]
+    fn no_part_of_a_refused_command_is_sent() {
+        let mut log = Log::new();
+        log.0.begin(at(0), chunk(5, 3 * LENGTH), Some("OOM".into()));
+        assert_eq!(log.go_on(0), 0);
+        assert_eq!(log.0.next_lost(at(0)).unwrap().1.as_deref(), Some("OOM"));
+        assert!(log.0.is_idle());
+    }
+
+    #[test]
     fn commands_of_one_connection_overlap_and_end_in_their_order() {
         let mut log = Log::new();
         log.0.set_distance(at(0), Span::from_millis(80));
         // The last one needs no parts, and could run at once.
         for length in [2 * LENGTH, 3 * LENGTH, 30] {
-            log.0.begin(at(0), chunk(5, length));
+            log.0.begin(at(0), chunk(5, length), None);
         }
         assert_eq!(log.go_on(0), 2, "a part of each long one");
         log.0.applied(at(80), Slot::FIRST, 1, origin(41));
@@ -482,7 +494,7 @@ mod tests {
         assert!(log.0.next_lost(at(80)).is_none(), "the first has no reply");
         log.0.applied(at(160), Slot::FIRST, 3, origin(43));
         assert_eq!(log.go_on(160), 0, "the second has no reply");
-        assert_eq!(log.0.next_lost(at(160)).unwrap().entries.len(), 3 * LENGTH);
+        assert_eq!(log.0.next_lost(at(160)).unwrap().0.entries.len(), 3 * LENGTH);
         assert_eq!(log.go_on(160), 1);
         assert_eq!(log.1[3].entries, [7; 30]);
     }
@@ -490,9 +502,9 @@ mod tests {
     #[test]
     fn what_would_take_too_long_is_refused_early() {
         let (mut log, patience) = (Log::new(), Span::from_millis(5_000));
-        log.0.begin(at(0), chunk(5, 3 * LENGTH));
-        log.0.begin(at(0), chunk(6, 90 * LENGTH));
-        log.0.begin(at(0), chunk(7, 3 * LENGTH));
+        log.0.begin(at(0), chunk(5, 3 * LENGTH), None);
+        log.0.begin(at(0), chunk(6, 90 * LENGTH), None);
+        log.0.begin(at(0), chunk(7, 3 * LENGTH), None);
         let mut sequence = 0;
         let mut refused = Vec::new();
         for time in (0..2000).step_by(500) {
@@ -515,7 +527,7 @@ mod tests {
         // The links carry one part a second, and a batch of others stops the log at first.
         let refusal = |parts: usize, standstill: u64| {
             let (mut log, patience) = (Log::new(), Span::from_millis(9_000));
-            log.0.begin(at(0), chunk(5, parts * LENGTH));
+            log.0.begin(at(0), chunk(5, parts * LENGTH), None);
             log.go_on(0);
             let now = at(standstill + 1000);
             log.0.note_standstill(at(standstill), at(0));
@@ -538,7 +550,7 @@ mod tests {
     #[test]
     fn a_long_batch_of_others_says_nothing_of_the_links() {
         let (mut log, patience) = (Log::new(), Span::from_millis(5_000));
-        log.0.begin(at(0), chunk(5, 90 * LENGTH));
+        log.0.begin(at(0), chunk(5, 90 * LENGTH), None);
         log.go_on(0);
         log.0.note_standstill(at(3000), at(10));
         log.0.applied(at(3000), Slot::FIRST, 1, origin(41));

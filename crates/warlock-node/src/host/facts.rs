@@ -136,7 +136,8 @@ impl Host {
             out.push(Effect::Snapshot(SnapshotJob::Probe));
         }
         let used = || self.shared.store.used_bytes();
-        if let Some((wanted, kept)) = self.health.capacity.renew_reserve(now, log.held, used) {
+        let stored = || used() + self.shared.store.memory_use().staged;
+        if let Some((wanted, kept)) = self.health.capacity.renew_reserve(now, log.held, stored) {
             let undo = self.snapshots.flushes.terms(now, &self.shared);
             out.push(Effect::Snapshot(SnapshotJob::Reserve { wanted, kept, undo }));
         }

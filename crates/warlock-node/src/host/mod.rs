@@ -145,7 +145,8 @@ impl Host {
     pub fn handle_ask(&mut self, now: Instant, request: WorkerRequest, out: &mut Vec<Effect>) {
         match request {
             WorkerRequest::Write(chunk) if chunk.has_parts => {
-                self.proposing.uploads.begin(now, chunk);
+                let refusal = self.shared.store.quota_refusal(&chunk.entries);
+                self.proposing.uploads.begin(now, chunk, refusal);
                 self.proposing.pace_uploads(now, &self.health.overview, out);
             }
             WorkerRequest::Write(chunk) => {

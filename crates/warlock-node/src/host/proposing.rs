@@ -185,8 +185,8 @@ impl Proposing {
 
     /// Submits the long commands, and parts of them, that may go now.
     pub(super) fn upload(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        while let Some(chunk) = self.uploads.next_lost(now) {
-            answer_all(refusal(&chunk, &self.not_executed()), out);
+        while let Some((chunk, error)) = self.uploads.next_lost(now) {
+            answer_all(refusal(&chunk, &error.unwrap_or_else(|| self.not_executed())), out);
         }
         let deadline = now.after(self.proposer.timeout());
         self.uploads.go_on(now, |chunk| {

@@ -400,6 +400,7 @@ impl Applier {
         settings::raise_version(&mut self.keyspace, requested);
         if before != self.keyspace.shared.version() {
             locks::upgrade(&mut self.keyspace, before);
+            self.keyspace.count_parts();
         }
         if slot == FIRST_SLOT {
             let exists = self.setting_exists();

@@ -3,8 +3,10 @@
 //! Every command in the log passes [`admit`], whether it comes alone, in a transaction, in a
 //! wrapper or from a script. A full node keeps out of the log only what [cannot pass](may_pass).
 
+use std::collections::BTreeMap;
+
 use warlock_data::base::error::Outcome;
-use warlock_data::base::limits::{LOCK_BYTES, RESERVE_REQUEST_BYTES};
+use warlock_data::base::limits::{LOCK_BYTES, QUOTA_EXCESS_BYTES_LEAST, RESERVE_REQUEST_BYTES};
 use warlock_data::base::version::Feature;
 use warlock_keyspace::features::etcd::Space;
 use warlock_keyspace::features::room::{self, Threshold};
@@ -71,7 +73,7 @@ pub(crate) fn admit(
     request: &Request<'_>,
     route: Route,
 ) -> Outcome {
-    if scope.state().quotas.is_any_full() {
+    if !scope.state().quotas.is_empty() {
         admit_to_quotas(scope, spec, *request, route)?;
     }
     if scope.state().is_short() { admit_to_memory(scope, spec, *request, route) } else { Ok(()) }
@@ -83,13 +85,40 @@ pub(super) fn admit_for_client(scope: &mut Scope<'_>, bytes: usize) -> Outcome {
     Ok(room::admit(scope, need, Threshold::Excess)?)
 }
 
-/// Refuses a script or transaction that has ended, if it has grown a quota that was far beyond its
-/// limit. The caller undoes it. A script that begins with a deletion would otherwise have no limit.
+/// Refuses a script or transaction that has ended, if it has taken a quota far beyond its limit.
+/// The caller undoes it.
 #[inline]
 pub(crate) fn check_excess(scope: &Scope<'_>) -> Outcome {
     let state = scope.state();
-    let undo = state.undo.as_ref().filter(|undo| undo.exceeds_quota);
-    undo.and_then(|_| state.quotas.overrun()).map_or(Ok(()), |quota| Err(quota.refusal().into()))
+    if !state.quotas.is_any_changed() {
+        return Ok(());
+    }
+    let has_forced = state.undo.as_ref().is_some_and(|undo| undo.exceeds_quota);
+    let overrun = state.quotas.overrun(has_forced, scope.shared.version());
+    overrun.map_or(Ok(()), |quota| Err(quota.refusal().into()))
+}
+
+/// The keys that a command stores its arguments in, each with the bytes of those.
+pub(crate) fn payloads<'r>(spec: &CommandSpec, request: Request<'r>) -> Vec<(&'r [u8], u64)> {
+    let spec = spec.specific(&request).unwrap_or(spec);
+    if !spec.accepts_length(request.len()) || !spec.needs_room(&request) {
+        return Vec::new();
+    }
+    let mut found = Vec::from_iter(spec.keys_changed(&request).map(|key| (key, 0)));
+    // A HyperLogLog does not keep its elements.
+    if spec.name == "pfadd" || found.len() < spec.keys_named(&request).len() {
+        return Vec::new();
+    }
+    let mut passed = 0;
+    for word in request.args() {
+        if found.get(passed).is_some_and(|(key, _)| std::ptr::eq(*key, word)) {
+            passed += 1;
+        }
+        if let Some(place) = passed.checked_sub(1) {
+            found[place].1 += word.len() as u64;
+        }
+    }
+    found
 }
 
 /// Whether the log may admit a command that needs room although the memory is full.
@@ -164,8 +193,47 @@ const fn renews_in_redis(timed: set::Timed<'_>, lock_bytes: u64) -> bool {
     timed.needs_key && timed.value.len() as u64 <= lock_bytes
 }
 
-#[cold]
+#[inline(never)]
 fn admit_to_quotas(
+    scope: &mut Scope<'_>,
+    spec: &CommandSpec,
+    request: Request<'_>,
+    route: Route,
+) -> Outcome {
+    if scope.state().quotas.is_any_full() {
+        admit_to_full_quotas(scope, spec, request, route)?;
+    }
+    // Scripts and transactions are judged when they have ended.
+    let is_long = scope.state().undo.is_none()
+        && request.args().map(|word| word.len() as u64).sum::<u64>() >= QUOTA_EXCESS_BYTES_LEAST;
+    match is_long && scope.shared.has(Feature::ExactLimits) {
+        true => admit_long(scope, spec, request),
+        false => Ok(()),
+    }
+}
+
+/// Refuses a command whose arguments would take a quota far beyond its limit, even if they replace
+/// all that their keys hold.
+#[cold]
+fn admit_long(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) -> Outcome {
+    // For each prefix: one of its keys, the bytes that are added, and those that may be removed.
+    let mut sums = BTreeMap::<Vec<u8>, (&[u8], u64, u64)>::new();
+    for (key, added) in BTreeMap::from_iter(payloads(spec, request)) {
+        let Some(prefix) = scope.state().quotas.of(key).map(|it| it.prefix().to_vec()) else {
+            continue;
+        };
+        let removed = scope.get(scope.key(key))?.map_or(0, |item| item.footprint());
+        let sum = sums.entry(prefix).or_insert((key, 0, 0));
+        *sum = (key, sum.1 + added, sum.2 + removed);
+    }
+    let overrun = sums.into_values().find_map(|(key, added, removed)| {
+        scope.state().quotas.of(key).filter(|quota| quota.is_overrun_by(added, removed))
+    });
+    overrun.map_or(Ok(()), |quota| Err(quota.refusal().into()))
+}
+
+#[cold]
+fn admit_to_full_quotas(
     scope: &mut Scope<'_>,
     spec: &CommandSpec,
     request: Request<'_>,

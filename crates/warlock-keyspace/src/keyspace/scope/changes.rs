@@ -5,7 +5,7 @@
 
 use warlock_data::base::deadline::Deadline;
 use warlock_data::base::error::{CommandError, Outcome};
-use warlock_data::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
+use warlock_data::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, PARTS, TABLES};
 use warlock_data::base::placement::Key;
 use warlock_data::storage::uses::Use;
 use warlock_data::value::hash::Hash;
@@ -257,7 +257,11 @@ impl Scope<'_> {
             |item: &Item| item.first_field_deadlines().contains(&Some(deadline)),
         );
         while let Some(bytes) = self.editor().key_with_hash(hash, &has_it) {
-            self.remove(Key { bytes: &bytes, hash });
+            let key = Key { bytes: &bytes, hash };
+            match table {
+                PARTS => self.change_part(key, |scope| _ = scope.remove(key)),
+                _ => _ = self.remove(key),
+            }
             removed += 1;
         }
         let with_field = self.editor().key_with_hash(hash, &has_field);

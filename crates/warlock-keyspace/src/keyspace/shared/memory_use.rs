@@ -24,6 +24,8 @@ pub struct MemoryUse {
     pub etcd: u64,
     /// All other records, such as scripts, users and blocked clients.
     pub other: u64,
+    /// The parts of long commands that have not run yet. They are no part of the total.
+    pub staged: u64,
     pub(super) index: Option<Arc<FeedIndex>>,
     /// In the order of `index`.
     feed_sizes: Vec<u64>,
@@ -51,6 +53,7 @@ impl MemoryUse {
         self.etcd = state.etcd.counts.keys_bytes + state.etcd.counts.history_bytes;
         self.other =
             state.stats.used_bytes - visible - self.locks - self.object_history - self.etcd;
+        self.staged = state.stats.staged_bytes();
         self.index.clone_from(&state.feeds.index);
         self.feed_sizes.clear();
         self.feed_sizes.extend(state.feed_sizes());

@@ -5,7 +5,7 @@
 
 use std::{io, mem};
 
-use warlock_data::base::limits::{LOOKED_AHEAD, PARTS};
+use warlock_data::base::limits::{LOOKED_AHEAD, PART_NAME_LENGTH, PARTS};
 use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Entries, GroupSpans, Head, Kind};
 use warlock_keyspace::features::locks::Delay;
@@ -19,7 +19,7 @@ use super::postponing::Applied;
 use super::replies::{MALFORMED, Position, Replies, Source};
 
 /// The length of a [proposal's name](Proposal::name), in bytes.
-pub const NAME_LENGTH: usize = 2 + 16 + 8;
+pub const NAME_LENGTH: usize = PART_NAME_LENGTH;
 
 /// A batch with so many bytes of commands may have had no room for the next proposal. This is part
 /// of the feature version, and therefore not derived from the master's limit.

@@ -30,13 +30,19 @@ impl Applier {
         keyspace.state.is_full() && history::make_room(keyspace, 0, objects_max)
     }
 
-    /// Frees memory within a batch, whose later locks and scripts a full state would refuse.
+    /// Frees memory within a batch, whose later commands a full state would refuse.
     #[inline]
     pub(super) fn free_memory_after_entry(&mut self) {
-        let state = &self.keyspace.state;
-        if state.is_full() && state.settings.eviction == Policy::None && self.drops_history() {
+        if self.keyspace.state.is_full() && self.refuses_when_full() && self.drops_history() {
             history::make_room(&mut self.keyspace, 0, OBJECTS_PER_ENTRY);
         }
+    }
+
+    #[cold]
+    fn refuses_when_full(&self) -> bool {
+        let Keyspace { shared, state } = &self.keyspace;
+        state.settings.eviction == Policy::None
+            || (shared.has(Feature::ExactLimits) && eviction::has_no_victim(state))
     }
 
     /// Evicts the victims that the master has named, as far as dropping history is not enough.

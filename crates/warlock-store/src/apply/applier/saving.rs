@@ -69,6 +69,7 @@ impl Applier {
         self.keyspace.shared.security.withdraw();
         let replaced = restored.install(&mut self.keyspace);
         settings::load_version(&self.keyspace);
+        self.keyspace.count_parts();
         let exists = self.setting_exists();
         settings::load(&mut self.keyspace, &exists);
         admin::load(&mut self.keyspace);

@@ -97,7 +97,7 @@ fn a_lower_limit_frees_the_pages_that_were_protected() {
 #[test]
 fn each_kind_of_lock_has_room_after_a_flood_of_the_kinds_before_it() {
     let mut trio = cache("volatile-ttl");
-    fill(&mut trio, &["SET @ #"], 3, 1_000_000);
+    fill(&mut trio, &["SET @ #"], 1, 3_000_000);
     declare_full(&mut trio);
     let full = used(&trio);
     let name = "n".repeat(1000);

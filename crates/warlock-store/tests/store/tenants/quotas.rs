@@ -1,8 +1,10 @@
 //! Quotas of key prefixes (T8).
 
 use warlock_store::access::{Act, Change};
-use warlock_store::limits::{QUOTA_PREFIX_MAX, QUOTAS_MAX};
-use warlock_store::{Directive, QuotaUse};
+use warlock_store::conformance::with_request;
+use warlock_store::entry::{self, Head, Kind};
+use warlock_store::limits::{PART_KEPT_MS, QUOTA_PREFIX_MAX, QUOTAS_MAX};
+use warlock_store::{Directive, NAME_LENGTH, QuotaUse, Stop, Transaction};
 
 use super::{BILLING, REPORTS, assert_no_room, assert_taken, flood, shared, shared_at, text};
 use crate::trio::Trio;
@@ -90,11 +92,80 @@ fn a_full_quota_lets_consumers_renewals_and_other_prefixes_go_on() {
 fn a_script_that_begins_elsewhere_is_undone_far_beyond_the_limit() {
     let mut trio = full();
     let script = "EVAL redis.call('incr','id');redis.call('setrange',KEYS[1],4e5,'x') 1 r:@";
-    assert_eq!(flood(&mut trio, REPORTS, script, "-OOM"), 3);
+    assert_eq!(flood(&mut trio, REPORTS, script, "-OOM"), 2);
     assert_eq!(trio.transact(REPORTS, &[script]), "-OOM");
-    assert_eq!(trio.ask(REPORTS, "GET id"), "3");
+    assert_eq!(trio.ask(REPORTS, "GET id"), "2");
     let consumer = "EVAL redis.call('del','r:large');return(redis.call('incr','r:done')) 0";
     assert_taken(&mut trio, REPORTS, &[consumer]);
+}
+
+#[test]
+fn no_request_takes_a_quota_far_beyond_its_limit() {
+    let mut trio = shared();
+    limit(&mut trio, "r:", Some(2_000_000));
+    let [one, two] = [1, 2].map(|megabytes| text(megabytes * 1_000_000));
+    let script = format!("EVAL {FOUR_MEGABYTES} 0");
+    let together = format!("MSET r:a {two} other 1 r:b {two}");
+    assert_no_room(&mut trio, REPORTS, &[&script, &together, &format!("RPUSH r:l {two} {two}")]);
+    let lines = ["SET other 1", "SETRANGE r:a 2000000 x", "SETRANGE r:b 2000000 x"];
+    assert_eq!(trio.transact(REPORTS, &lines), "-OOM");
+    assert_eq!(trio.ask(REPORTS, "DBSIZE"), "0");
+
+    let fitting = [
+        format!("MSET r:a {one} other {two}{two}"),
+        format!("PFADD r:count {two} {two}x"),
+        format!("MSET r:a {two} r:a {two}"),
+    ];
+    assert_taken(&mut trio, REPORTS, &fitting.each_ref().map(String::as_str));
+    assert_taken(&mut trio, REPORTS, &["DEL r:a"]);
+    assert_eq!(trio.transact(REPORTS, &[&script, "DEL r:x r:y"]), "[nil 2]");
+    quota(&trio);
+}
+
+const FOUR_MEGABYTES: &str =
+    "redis.call('setrange','r:x',2e6,'x');redis.call('setrange','r:y',2e6,'x')";
+
+#[test]
+fn a_node_refuses_what_an_empty_quota_could_not_hold() {
+    let mut trio = shared();
+    limit(&mut trio, "r:", Some(1000));
+    let value = text(600_000);
+    let is_refused = |keys: &[&str], once: Option<Stop<'_>>| {
+        let (mut transaction, mut encoded) = (Transaction::default(), Vec::new());
+        for key in keys {
+            let words = ["SET", key, &value].map(str::as_bytes);
+            with_request(&words, |request| transaction.push(0, request));
+        }
+        once.into_iter().for_each(|stop| transaction.push_stop(stop));
+        entry::encode(Head::of(Kind::Transaction), transaction.words(), &mut encoded);
+        trio.replicas[0].reader.quota_refusal(&encoded).is_some()
+    };
+    assert!(is_refused(&["r:a", "s:a", "r:b"], None));
+    assert!(!is_refused(&["r:a", "s:a", "r:a"], None));
+    assert!(!is_refused(&["r:a", "r:b"], Some(Stop::Once(b"serial"))));
+}
+
+#[test]
+fn the_parts_of_a_long_command_take_no_room_from_the_data() {
+    let mut trio = shared();
+    trio.direct(10, Directive::Configure(b"maxmemory\n1mb\nmaxmemory-policy\nallkeys-random\n"));
+    assert_taken(&mut trio, BILLING, &["SETRANGE page 400000 x"]);
+    let used = |trio: &Trio| trio.replicas.each_ref().map(|it| it.reader.used_bytes());
+    let staged = |trio: &Trio| trio.replicas.each_ref().map(|it| it.reader.memory_use().staged > 0);
+    let before = used(&trio);
+    for (replica, name) in (0..3).flat_map(|replica| [(replica, 1), (replica, 2)]) {
+        trio.replicas[replica].batch(|it| it.keep_part(&[name; NAME_LENGTH], &[0; 700_000]));
+    }
+    assert_eq!((used(&trio), staged(&trio)), (before, [true; 3]));
+    trio.restore();
+    assert_eq!((used(&trio), staged(&trio)), (before, [true; 3]));
+    for replica in &mut trio.replicas {
+        replica.batch(|it| drop(it.take_parts([&[1; NAME_LENGTH][..]].into_iter())));
+    }
+    assert_eq!(used(&trio), before);
+    trio.pass(PART_KEPT_MS);
+    assert_eq!((used(&trio), staged(&trio)), (before, [false; 3]));
+    assert_eq!(trio.ask(BILLING, "DBSIZE"), "1");
 }
 
 #[test]

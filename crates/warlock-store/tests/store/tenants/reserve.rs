@@ -51,6 +51,27 @@ fn a_full_node_refuses_data_and_admits_locks() {
 }
 
 #[test]
+fn the_first_command_that_finds_the_limit_passed_is_refused() {
+    for policy in ["noeviction", "volatile-lru", "volatile-ttl"] {
+        let mut trio = shared();
+        trio.direct(10, Directive::Configure(format!("maxmemory-policy\n{policy}\n").as_bytes()));
+        declare(&mut trio, None);
+        let taken = flood(&mut trio, REPORTS, "SETRANGE page@ 100000 x", "-OOM");
+        let excess = trio.replicas[0].reader.used_bytes() - MEMORY_MAX;
+        assert!(excess < MEMORY_MAX / (taken as u64 - 1), "{policy}: {excess}");
+        let script = format!("EVAL redis.call('set','n',ARGV[1]) 0 {}", text(1000));
+        assert_no_room(&mut trio, REPORTS, &[&script]);
+        assert_eq!(trio.transact(REPORTS, &["SET a 1"]), "-OOM");
+        assert_taken(&mut trio, REPORTS, &["DEL page0000"]);
+
+        let far = ["SETRANGE a 1500000 x", "SET b 1"];
+        assert_eq!(trio.transact(REPORTS, &far), "-OOM", "{policy}");
+        assert_eq!(trio.transact(REPORTS, &["SETRANGE a 200000 x", "SET b 1"]), "[200001 OK]");
+    }
+    assert_taken(&mut filled(shared_at(5), None), REPORTS, &["SET until upgraded"]);
+}
+
+#[test]
 fn locks_pass_before_the_shortage_is_in_the_log_and_while_its_record_is_outdated() {
     assert_taken(&mut filled(shared(), None), BILLING, LOCKS);
     let mut drained = shared();
