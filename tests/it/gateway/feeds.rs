@@ -29,11 +29,11 @@ fn resume(node: &Node, id: &str) -> Events {
     follow(node.gateway().with_header("Last-Event-ID", id), "?after=0")
 }
 
-/// The next message that has data, or `None` at the end of the stream.
+/// The next change or reset, or `None` at the end of the stream.
 #[track_caller]
 fn change(events: &mut Events) -> Option<Event> {
     std::iter::from_fn(|| events.receive().expect("no broken stream"))
-        .find(|it| !it.data.is_empty())
+        .find(|it| !it.data.is_empty() && it.event != "position")
 }
 
 #[track_caller]
@@ -54,11 +54,14 @@ fn await_readers(resp: &mut Client, count: usize) {
 }
 
 #[test]
-fn positions_come_as_events_on_request_and_text_as_ascii() {
+fn the_first_position_comes_as_an_event_and_text_as_ascii() {
     let cluster = one_node();
     let (node, mut resp) = (cluster.node(1), cluster.node(1).connect());
     create(&mut resp, "100");
-    let first = change(&mut follow(node.gateway(), "?position=1")).unwrap();
+    let first = follow(node.gateway(), "").receive().unwrap().unwrap();
+    let of_package = node.gateway().with_header("X-Requested-With", "warlock-web");
+    let silent = follow(of_package, "").receive().unwrap().unwrap();
+    assert_eq!((&silent.id, &*silent.data), (&first.id, ""));
     assert_eq!((&*first.event, &first.json()["position"]), ("position", &json!(first.id)));
     let text = "Z\u{fc}rich\u{2028}";
     resp.ok(&["SET", "app:city", text]);

@@ -174,7 +174,7 @@ impl Gateway {
         node.connect().ok(&["SET", "app:mode", "on"]);
         let mut facts = head_facts(&events.response);
         while let Ok(Some(event)) = events.receive() {
-            if !event.data.is_empty() {
+            if !event.data.is_empty() && event.event != "position" {
                 facts.insert(format!("event {:?}", event.event));
                 facts.extend((!event.id.is_empty()).then(|| "event has an id".to_owned()));
                 add_members(&event.json(), &mut facts);

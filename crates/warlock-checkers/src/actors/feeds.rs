@@ -47,6 +47,8 @@ pub struct Reading {
     pub ended_ns: u64,
     /// Its position; zero before its first entry.
     pub after: EntryId,
+    /// The id of the reset that has come in place of entries that are gone.
+    pub reset: Option<EntryId>,
     pub entries: Vec<Entry>,
     /// The newest id that was trimmed away.
     pub floor: EntryId,
@@ -132,7 +134,11 @@ impl Actor {
     pub(super) fn take_entries(&mut self, reply: &Value) -> Option<()> {
         if *reply != Value::Null {
             let entries = list(field(reply, "feed")?)?.iter().map(entry);
-            self.following.reading.entries = entries.collect::<Option<_>>()?;
+            let reading = &mut self.following.reading;
+            reading.entries = entries.collect::<Option<_>>()?;
+            if reading.entries.first().is_some_and(|it| it.event == "reset" && it.slot == 0) {
+                reading.reset = Some(reading.entries.remove(0).id);
+            }
         }
         self.following.has_entries = true;
         Some(())
@@ -150,7 +156,8 @@ impl Actor {
         let Following { reading, has_entries } = &mut self.following;
         if std::mem::take(has_entries) {
             journal.readings.push(Reading { node, ended_ns, floor, last, ..reading.clone() });
-            reading.after = reading.entries.last().map_or(reading.after, |entry| entry.id);
+            let last = reading.entries.last().map(|entry| entry.id);
+            reading.after = last.or(reading.reset).unwrap_or(reading.after);
         }
         Some(())
     }

@@ -193,7 +193,7 @@ impl Watch {
         };
         let is_next = |id: &Id| id.follows(after.id);
         let has_gap = match &reply {
-            Ok(entries) => entries.first().is_some_and(|(id, _)| !is_next(id)),
+            Ok(entries) => entries.first().is_some_and(|it| !is_next(&it.0) || is_gap(it)),
             Err(_) => false,
         };
         if has_gap || !reply.as_ref().is_ok_and(|entries| !entries.is_empty()) {
@@ -297,6 +297,11 @@ fn feed_of(position: &Position) -> &[u8] {
 
 /// An id, and the names and values of the fields.
 type Entry = (Id, Vec<Vec<u8>>);
+
+/// Whether it is the `reset` that stands for entries that are gone.
+fn is_gap((_, words): &Entry) -> bool {
+    words.chunks(2).any(|pair| matches!(pair, [name, value] if name == b"slot" && value == b"0"))
+}
 
 /// The entries in a reply to `XREAD` of one stream.
 fn entries(reply: Option<Value>) -> Result<Vec<Entry>, Error> {

@@ -204,6 +204,9 @@ features! {
     /// The first command that finds the memory full is refused, a request cannot take a quota far
     /// beyond its limit, and the parts of long commands do not count as data.
     ExactLimits since 6,
+    /// A reader of a feed gets the entry `reset` in place of those that are gone. Before, it skips
+    /// them.
+    FeedResets since 6,
 }
 
 #[cfg(test)]

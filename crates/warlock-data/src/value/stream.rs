@@ -229,7 +229,7 @@ impl Stream<'_> {
         self.id_at(self.len().checked_sub(1)?)
     }
 
-    fn id_at(&self, index: u64) -> Option<Id> {
+    pub fn id_at(&self, index: u64) -> Option<Id> {
         self.tree(ENTRIES).get(index).map(|entry| self.form().read(entry).expect(WHOLE).0)
     }
 

@@ -74,7 +74,7 @@ impl Cursor {
         let reply = self.read(position).await?;
         let events = self.encode(entries(&reply));
         let first = events.as_ref().and_then(|it| it.first());
-        if !first.is_some_and(|it| it.position.follows(position)) {
+        if !first.is_some_and(|it| it.position.follows(position) && !it.is_gap()) {
             let window = Window::read(&self.pool, &self.name).await?;
             if first.is_some() || !window.holds(position) {
                 return Ok(Page::Gone(window));

@@ -64,6 +64,11 @@ impl Event {
         Some(Self { position, name: event.into(), slot, is_last_of_step: false, text })
     }
 
+    /// Whether it stands for entries that the feed has lost.
+    pub(super) const fn is_gap(&self) -> bool {
+        self.slot == 0
+    }
+
     /// Whether a follower that has asked for `names` gets it. Nobody may miss a reset.
     pub(super) fn passes(&self, names: Option<&[String]>) -> bool {
         &*self.name == RESET || names.is_none_or(|all| all.iter().any(|it| **it == *self.name))

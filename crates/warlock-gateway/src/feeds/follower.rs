@@ -37,6 +37,9 @@ pub(super) struct Follower {
 pub(super) struct Wishes {
     /// The events, unless it wants all.
     pub(super) names: Option<Vec<String>>,
+    /// How it learns where a stream from now on begins.
+    pub(super) start: Bookmarks,
+    /// How it learns of later positions without a change.
     pub(super) bookmarks: Bookmarks,
     pub(super) has_commits: bool,
 }
@@ -69,7 +72,7 @@ impl Follower {
         };
         let window = caller.noted(Window::read(&pool, &name).await)?;
         let (position, first) = match start {
-            None => (window.last, wishes.bookmarks.at(window.last)),
+            None => (window.last, wishes.start.at(window.last)),
             Some(position) if window.resumes(position, is_entry) => (position, Bytes::new()),
             Some(_) => (window.last, event::reset(window.last)),
         };

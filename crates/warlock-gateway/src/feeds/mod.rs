@@ -44,7 +44,7 @@ const FOLLOW: &[Parameter] = &[
     Parameter {
         name: "position",
         kind: Kind::Flag,
-        help: "Send a position without a change as the event `position`, which has data.",
+        help: "Also send the event `position` while `events` lets no change pass.",
     },
     Parameter {
         name: "commits",
@@ -82,7 +82,8 @@ pub fn router() -> Router<Gateway> {
 /// Follow a feed
 ///
 /// Each change is a server-sent event with its position as `id` and a `Change` as `data`. The event
-/// `reset` says that changes were missed or the database was flushed: read the keys again.
+/// `reset` says that changes were missed or the database was flushed: read the keys again. A stream
+/// from now on begins with the event `position`.
 #[cfg_attr(test, utoipa::path(get, path = "/v1/feeds/{stream}", tag = "feeds",
     params(
         ("stream" = String, Path, description = "The name given to FEED.CREATE"),
@@ -105,7 +106,10 @@ async fn follow_feed(
     let names = text("events").as_deref().map(parse_names).transpose()?;
     let caller = Caller::of_stream(&gateway, &mut parts, given.text(TICKET.name)).await?;
     let bookmarks = if given.flag("position") { Bookmarks::Events } else { Bookmarks::Silent };
-    let wishes = Wishes { names, bookmarks, has_commits: given.flag("commits") };
+    // The web package reads silent bookmarks, and takes each message with data for a change.
+    let is_of_package = parts.headers.get("x-requested-with").is_some_and(|it| it == "warlock-web");
+    let first = if is_of_package { bookmarks } else { Bookmarks::Events };
+    let wishes = Wishes { names, start: first, bookmarks, has_commits: given.flag("commits") };
     Ok(event_stream(Follower::open((caller, readers), name, start, wishes).await?))
 }
 

@@ -9,6 +9,7 @@ pub(super) mod ids;
 mod info;
 pub(super) mod reading;
 pub(super) mod receipts;
+mod resets;
 mod trim;
 
 use warlock_data::base::deadline::MICROSECONDS;
@@ -263,10 +264,11 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
             text => parse_id(text, 0)?,
         };
         ids.push(id);
-        found.extend(stream.map(|stream| (*name, stream, id)));
+        let reset = stream.as_ref().and_then(|it| resets::after(it, id, step.version()));
+        found.extend(stream.map(|stream| (*name, stream, id, reset)));
     }
     step.scope.release()?;
-    found.retain(|(_, stream, id)| stream.behind(*id) < stream.len());
+    found.retain(|(_, stream, id, reset)| reset.is_some() || stream.behind(*id) < stream.len());
     if found.is_empty()
         && let Some(wait) = reading.wait()
     {
@@ -276,9 +278,11 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         return step.block(Wait { words: Some(words.collect()), seen: ids, ..wait });
     }
     reply_streams(found.len(), step.reply);
-    for (name, stream, id) in &found {
-        let entries: Vec<_> = stream.iter_from(stream.behind(*id)).take(reading.most()).collect();
-        reply_stream(name, entries.len(), step.reply);
+    for (name, stream, id, reset) in &found {
+        let most = reading.most() - reset.iter().len();
+        let entries: Vec<_> = stream.iter_from(stream.behind(*id)).take(most).collect();
+        reply_stream(name, reset.iter().len() + entries.len(), step.reply);
+        reset.inspect(|id| resets::reply_reset(*id, &[], step.reply));
         entries.into_iter().for_each(|(id, words)| reply_entry(id, words, step.reply));
         if step.is_read_cut() {
             break;

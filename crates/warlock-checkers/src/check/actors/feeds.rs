@@ -31,6 +31,12 @@ fn merge(readings: &[Reading]) -> Result<Feed<'_>, String> {
             let numbers = Vec::from_iter(numbers());
             return Err(format!("n{node} gives {numbers:?} after {after:?}, with floor {floor:?}"));
         }
+        if let Some(reset) = reading.reset {
+            let is_followed = entries.first().is_none_or(|first| first.id.1 == reset.1 + 1);
+            if !(after.1 < reset.1 && reset.1 <= floor.1 && is_followed) {
+                return Err(format!("n{node} resets {after:?} to {reset:?}, with floor {floor:?}"));
+            }
+        }
         for entry in entries {
             let known = *feed.entry(entry.id.1).or_insert(entry);
             if known != entry {
@@ -180,6 +186,10 @@ mod tests {
         assert_says(every_change_once(&journal), "gives [3] after");
         journal.readings[0].floor = (9, 2);
         assert_eq!(every_change_once(&journal), Ok(()));
+        journal.readings[0].reset = Some((9, 2));
+        assert_eq!(every_change_once(&journal), Ok(()));
+        journal.readings[0].reset = Some((9, 1));
+        assert_says(every_change_once(&journal), "resets (9, 1) to");
     }
 
     #[test]

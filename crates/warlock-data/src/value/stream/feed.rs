@@ -5,7 +5,7 @@
 
 use smallvec::SmallVec;
 
-use super::{ENTRIES, HEAD, HEAD_LENGTH, Head, ID, Id, place};
+use super::{ENTRIES, HEAD, HEAD_LENGTH, Head, ID, Id, Stream, place};
 use crate::value::item::Item;
 use crate::value::tree::Tree;
 use crate::value::{Encoding, Value, packed};
@@ -28,8 +28,6 @@ impl Item {
 
     #[inline]
     pub fn is_feed(&self) -> bool {
-        let has_mark =
-            |head: &Tree| head.summary().count == 1 && head.summary().bytes > HEAD_LENGTH as u64;
         self.trees().get(HEAD).is_some_and(has_mark) && self.encoding() == Encoding::Stream
     }
 
@@ -52,6 +50,19 @@ impl Item {
         }
         self
     }
+}
+
+impl Stream<'_> {
+    /// The position before the oldest entry, if it is a feed.
+    #[inline]
+    pub fn feed_floor(&self) -> Option<Id> {
+        has_mark(self.tree(HEAD)).then(|| self.head().deleted)
+    }
+}
+
+#[inline]
+fn has_mark(head: &Tree) -> bool {
+    head.summary().count == 1 && head.summary().bytes > HEAD_LENGTH as u64
 }
 
 /// The entries of a feed, to be changed where they are.

@@ -341,6 +341,9 @@ fn has_nothing_new(keyspace: &Keyspace, waiter: &Waiter, key: Key<'_>) -> bool {
     let mut scope = keyspace.view(waiter.db.into());
     let Ok(Some(stream)) = scope.view::<Stream<'_>>(key) else { return false };
     let newest = stream.iter_from(stream.len().saturating_sub(1)).next().map(|(id, _)| id);
+    // A feed without entries has a reset for those who are behind it.
+    let floor = || stream.feed_floor().filter(|_| keyspace.shared.has(Feature::FeedResets));
+    let newest = newest.or_else(floor);
     if waiter.wanted == Wanted::Delivery {
         return stream.group(&waiter.group).is_some_and(|it| newest <= Some(it.delivered));
     }

@@ -147,7 +147,10 @@ class BaseWatcher:
         found = reply[0][1] if isinstance(reply, list) else []
         entries = [(Position.parse(entry_id, after.feed), pairs(it)) for entry_id, it in found]
         if entries:
-            is_gapless = after.is_oldest or entries[0][0].number == after.number + 1
+            first, fields = entries[0]
+            is_next = after.is_oldest or first.number == after.number + 1
+            # The slot 0 marks the reset that stands for entries that are gone.
+            is_gapless = is_next and fields.get(b"slot") != b"0"
         else:
             is_gapless = any(feed.reaches(after) for feed in await self._feeds.suitable())
         if is_gapless:

@@ -6,6 +6,7 @@ use warlock_data::value::stream::{Id, Pending, Stream};
 use super::consumers::{checked, given, introduce, no_group, see, text};
 use super::delivery::reply_given;
 use super::ids::{parse_end, parse_id, reply_id};
+use super::resets::is_deliverable;
 use crate::commands::args::Args;
 use crate::commands::effort::Effort;
 use crate::commands::step::Step;
@@ -89,7 +90,8 @@ pub(super) fn xclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
         let mut claimed = Vec::new();
         for id in ids {
             let known = stream.pending_entry(group, id);
-            if stream.get(id).is_none() {
+            let is_kept = known.is_some() && is_deliverable(stream, id, ages.version);
+            if !is_kept && stream.get(id).is_none() {
                 // A deleted entry cannot be processed.
                 stream.confirm(group, id);
                 continue;
@@ -123,11 +125,12 @@ fn reply_claimed(
     claimed: &[Id],
     only_ids: bool,
 ) -> Outcome {
+    let version = step.version();
     let stream = step.scope.view::<Stream<'_>>(key)?;
     for id in claimed {
         match only_ids {
             true => reply_id(*id, step.reply),
-            false => reply_given(stream.as_ref(), *id, step.reply),
+            false => reply_given(stream.as_ref(), (*id, &[]), version, step.reply),
         }
     }
     Ok(())
@@ -154,10 +157,10 @@ pub(super) fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
                 next = id;
                 break;
             }
-            match stream.get(id) {
-                None => found.push((id, None)),
-                Some(_) if ages.is_idle(&pending, idle_ms) => found.push((id, Some(pending.count))),
-                Some(_) => continue,
+            match is_deliverable(&stream, id, ages.version) {
+                false => found.push((id, None)),
+                true if ages.is_idle(&pending, idle_ms) => found.push((id, Some(pending.count))),
+                true => continue,
             }
             effort.count(each);
         }

@@ -2,14 +2,15 @@
 
 use warlock_data::base::error::OVERFULL;
 use warlock_data::base::placement::Key;
-use warlock_data::base::version::Feature;
+use warlock_data::base::version::{Feature, Version};
 use warlock_data::value::stream::{Group, Id, Pending, Stream};
 use warlock_keyspace::features::clients::blocked::Wait;
 use warlock_resp::ReplyWriter;
 
 use super::consumers::{checked, given, introduce, no_group, see};
-use super::ids::{parse_id, reply_entry, reply_entry_with, reply_id};
+use super::ids::{parse_id, reply_entry_with, reply_id};
 use super::reading::{Reading, reply_stream, reply_streams};
+use super::resets;
 use crate::commands::step::Step;
 use crate::commands::streams::idle::{Ages, Idle};
 use crate::commands::{Outcome, SYNTAX, refuse};
@@ -101,7 +102,7 @@ fn give(
             let least_ms = reading.claim_ms.unwrap_or(0);
             let mut entries = give_idle(stream, (group, consumer), &idle.ids, least_ms, ages);
             let (most, holds) = (most - entries.len(), !reading.needs_no_confirmation);
-            let new = give_new(stream, group, consumer, most, ages.now_ms, holds);
+            let new = give_new(stream, group, consumer, most, ages, holds);
             entries.extend(new.into_iter().map(|id| (id, reading.claim_ms.map(|_| [0; 2]))));
             Ok(entries)
         })?;
@@ -119,10 +120,8 @@ fn give(
         reply_stream(key.bytes, entries.len(), step.reply);
         let stream = step.scope.view::<Stream<'_>>(key)?;
         for (id, facts) in entries {
-            match facts.and_then(|facts| Some((facts, stream.as_ref()?.get(id)?))) {
-                Some((facts, words)) => reply_entry_with(id, words, &facts, step.reply),
-                None => reply_given(stream.as_ref(), id, step.reply),
-            }
+            let numbers = facts.as_ref().map_or(&[][..], |facts| facts);
+            reply_given(stream.as_ref(), (id, numbers), ages.version, step.reply);
         }
     }
     Ok(())
@@ -150,10 +149,19 @@ fn give_idle(
     entries
 }
 
-/// An entry, or only its id if it was deleted.
-pub(super) fn reply_given(stream: Option<&Stream<'_>>, id: Id, reply: &mut ReplyWriter<'_>) {
+/// An entry with numbers behind its fields. One that was deleted is only its id, or in a feed a
+/// reset.
+pub(super) fn reply_given(
+    stream: Option<&Stream<'_>>,
+    (id, numbers): (Id, &[u64]),
+    version: Version,
+    reply: &mut ReplyWriter<'_>,
+) {
     match stream.and_then(|stream| stream.get(id)) {
-        Some(words) => reply_entry(id, words, reply),
+        Some(words) => reply_entry_with(id, words, numbers, reply),
+        None if stream.is_some_and(|it| resets::is_trimmed(it, id, version)) => {
+            resets::reply_reset(id, numbers, reply);
+        }
         None => {
             reply.array(2);
             reply_id(id, reply);
@@ -168,18 +176,21 @@ fn give_new(
     name: &[u8],
     consumer: &[u8],
     most: usize,
-    now_ms: u64,
+    Ages { now_ms, version }: Ages,
     holds: bool,
 ) -> Vec<Id> {
     let mut group = stream.group(name).unwrap_or_default();
     let start = stream.behind(group.delivered);
-    let ids: Vec<Id> = stream.iter_from(start).take(most).map(|(id, _)| id).collect();
+    let skipped = resets::skip_missed(stream, group, version);
+    let new = stream.iter_from(start).map(|(id, _)| id);
+    let ids: Vec<Id> = skipped.map(|it| it.delivered).into_iter().chain(new).take(most).collect();
     if ids.is_empty() {
         see(stream, name, consumer, now_ms, false);
         return ids;
     }
     for id in &ids {
-        group = stream.advanced(group, *id);
+        let reset = skipped.filter(|it| it.delivered == *id);
+        group = reset.unwrap_or_else(|| stream.advanced(group, *id));
         if holds {
             let pending = Pending { consumer: consumer.to_vec(), delivered_ms: now_ms, count: 1 };
             stream.deliver(name, *id, &pending);
@@ -203,8 +214,9 @@ fn give_again(
     let held = id.next().into_iter().flat_map(|id| stream.held(group, consumer, id));
     let ids: Vec<Id> = held.take(most).collect();
     for id in &ids {
-        let pending = stream.pending_entry(group, *id).filter(|_| stream.get(*id).is_some());
-        if let Some(pending) = pending {
+        let pending = stream.pending_entry(group, *id);
+        if let Some(pending) = pending.filter(|_| resets::is_deliverable(stream, *id, ages.version))
+        {
             let count = ages.next_count(pending.count);
             stream.deliver(group, *id, &Pending { delivered_ms: now_ms, count, ..pending });
         }

@@ -3,6 +3,8 @@
 use warlock_data::base::version::{Feature, Version};
 use warlock_data::value::stream::{Consumer, Id, Pending, Stream};
 
+use super::resets::is_deliverable;
+
 /// A blocked client that knows of no entry to wait for looks again no sooner than this.
 const RECHECK_MS_MIN: u64 = 100;
 
@@ -52,7 +54,7 @@ impl Ages {
         for (id, pending) in stream.pending(group, Id::MIN) {
             let left_ms = self.idle_ms(&pending).map_or(0, |ms| least_ms.saturating_sub(ms));
             match left_ms {
-                _ if left_ms >= recheck_ms || stream.get(id).is_none() => {}
+                _ if left_ms >= recheck_ms || !is_deliverable(stream, id, self.version) => {}
                 0 => idle.push((pending.delivered_ms, id)),
                 _ => recheck_ms = left_ms,
             }

@@ -55,7 +55,7 @@ fn data_that_fits_is_neither_refused_nor_evicted_under_any_policy() {
         assert_eq!(changes(&mut trio, "quiet"), ["set q"], "{policy}");
         assert!(!changes(&mut trio, "f").is_empty(), "{policy}");
         assert!(numbers(&info(&mut trio, "f", "max-deleted-entry-id")) > position, "{policy}");
-        assert!(trio.ask(11, "XREADGROUP GROUP readers one STREAMS f 0").contains("nil"));
+        assert!(trio.ask(11, "XREADGROUP GROUP readers one STREAMS f 0").contains("event reset"));
     }
 }
 

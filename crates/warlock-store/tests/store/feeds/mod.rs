@@ -2,6 +2,7 @@
 
 mod drawn;
 mod memory;
+mod resets;
 
 use warlock_store::Directive;
 use warlock_store::limits::{
@@ -188,8 +189,10 @@ fn ids_grow_when_the_date_steps_back_and_when_a_feed_is_created_again() {
 }
 
 #[test]
-fn a_group_works_on_after_its_pending_entries_were_trimmed() {
-    let mut trio = with_feed("PREFIX a MAXLEN 2");
+fn under_version_5_a_group_skips_what_was_trimmed() {
+    let mut trio = Trio::new();
+    trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(5));
+    run(&mut trio, &["FEED.CREATE f PREFIX a MAXLEN 2"]);
     run(&mut trio, &["XGROUP CREATE f g $", "SET a1 v", "XREADGROUP GROUP g c STREAMS f >"]);
     let id = info(&mut trio, "f", "last-generated-id");
     run(&mut trio, &["MSET a2 v a3 v a4 v"]);
