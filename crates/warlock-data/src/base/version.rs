@@ -207,6 +207,8 @@ features! {
     /// A reader of a feed gets the entry `reset` in place of those that are gone. Before, it skips
     /// them.
     FeedResets since 6,
+    /// A hash whose last field expires causes `hexpired` and `del`. Before, it causes `expired`.
+    LastFieldEvents since 6,
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ impl Notification {
     pub const EXPIRE: Self = Self::generic("expire");
     pub const PERSIST: Self = Self::generic("persist");
     pub const EXPIRED: Self = Self::new(Classes::of(b'x'), "expired");
+    pub(crate) const FIELDS_EXPIRED: Self = Self::new(Classes::of(b'h'), "hexpired");
     pub(crate) const EVICTED: Self = Self::new(Classes::of(b'e'), "evicted");
     pub const NEW: Self = Self::new(Classes::of(b'n'), "new");
     pub(crate) const OVERWRITTEN: Self = Self::new(Classes::of(b'o'), "overwritten");

@@ -14,6 +14,7 @@
 mod changes;
 pub mod compound;
 pub mod editor;
+mod expiry;
 pub mod feeding;
 pub mod observers;
 pub mod shard_locks;

@@ -1,7 +1,7 @@
 //! Clients that listen: to channels, to keyspace notifications, and to changes of keys.
 
-use warlock_store::Directive;
 use warlock_store::limits::{CHANNEL_LENGTH_MAX, PATTERNS_LENGTH_MAX, TRANSACTION_WORK_MAX};
+use warlock_store::{Directive, FEATURE_VERSION};
 
 use crate::trio::{NOTHING, Trio};
 
@@ -65,6 +65,20 @@ fn keys_and_fields_that_expire_are_published_under_the_number_of_their_database(
     let told =
         ["21 [pmessage * __keyspace@3__:k expired]", "21 [pmessage * __keyspace@3__:h hexpired]"];
     assert_eq!(trio.told(), told);
+}
+
+#[test]
+fn the_last_field_of_a_hash_expires_with_the_events_of_redis() {
+    for (version, events) in [(5, &["expired"][..]), (FEATURE_VERSION, &["hexpired", "del"])] {
+        let mut trio = Trio::new();
+        trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(version));
+        trio.direct(31, Directive::Configure(b"notify-keyspace-events\nKgxh\n"));
+        trio.ask(11, "HSETEX h PX 10 FIELDS 2 a 1 b 2");
+        trio.ask(21, "SUBSCRIBE __keyspace@0__:h");
+        trio.pass(20);
+        let told = events.iter().map(|event| format!("21 [message __keyspace@0__:h {event}]"));
+        assert_eq!(trio.told(), Vec::from_iter(told));
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use warlock_data::base::deadline::Deadline;
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, PARTS, TABLES};
 use warlock_data::base::placement::Key;
+use warlock_data::base::version::Feature;
 use warlock_data::storage::uses::Use;
 use warlock_data::value::hash::Hash;
 use warlock_data::value::item::Item;
@@ -15,6 +16,7 @@ use warlock_data::value::{Encoding, Kind, Packing, Value, View};
 use warlock_resp::mutant;
 
 use super::editor::{Change, Pin};
+use super::expiry::Expiry;
 use super::uses::UseRecord;
 use super::{Role, SEEN, Scope, WRITER};
 use crate::keyspace::notification::Notification;
@@ -137,12 +139,10 @@ impl Scope<'_> {
         let result = result.expect("the edit was made");
         let is_certain = self.notification.is_certain && change.exists && result.is_ok();
         // A key that has expired and gets nothing new has only expired.
-        let differs = (change.differs || is_certain) && !(is_empty && change.has_expired);
+        let differs = (change.differs || is_certain) && !(is_empty && change.expiry.is_some());
         self.announce(key, Change { differs, ..change }, self.notification);
         if is_empty && self.editor().take(key).is_some() {
-            let last =
-                if change.has_expired { Notification::EXPIRED } else { Notification::DELETED };
-            self.announce(key, Change::OTHER, last);
+            self.announce_removal(key, change.expiry, Notification::DELETED);
         }
         result
     }
@@ -171,9 +171,8 @@ impl Scope<'_> {
         let item = self.editor().take(source).expect(SEEN).renamed(target.bytes);
         let (old, new) = (self.within(db, |it| it.editor().overwritten_kind(target)), item.kind());
         self.within(db, |scope| {
-            if scope.editor().move_in(target, item).has_expired {
-                scope.notify(target, Notification::EXPIRED);
-            }
+            let change = scope.editor().move_in(target, item);
+            change.expired().for_each(|notification| scope.notify(target, notification));
             scope.notify(target, Notification::NEW);
         });
         self.announce(source, Change::OTHER, Notification::generic(from));
@@ -192,13 +191,22 @@ impl Scope<'_> {
     /// Like [`remove`](Self::remove), with this notification.
     pub(crate) fn remove_as(&mut self, key: Key<'_>, notification: Notification) -> bool {
         let Some(item) = self.editor().take(key) else { return false };
-        let is_due = item.is_due(self.moment.log);
-        let notification = if is_due { Notification::EXPIRED } else { notification };
-        if notification == Notification::EXPIRED {
+        let (clock, is_visible) = (self.moment.log, self.table < DATABASES);
+        let is_due = item.is_due(clock);
+        let expiry = is_due.then(|| Expiry::note(&item, clock, self.shared, is_visible));
+        if !is_due && notification == Notification::EXPIRED {
             self.count_expired();
         }
-        self.announce(key, Change::OTHER, notification);
+        self.announce_removal(key, expiry, notification);
         !is_due
+    }
+
+    /// Announces that a key is gone, with this notification unless it was due.
+    #[inline(always)]
+    fn announce_removal(&mut self, key: Key<'_>, expiry: Option<Expiry>, told: Notification) {
+        for told in expiry.map_or(&[told][..], |expiry| expiry.notifications()) {
+            self.announce(key, Change::OTHER, *told);
+        }
     }
 
     /// Tells subscribers one more thing about a key that has changed.
@@ -267,13 +275,14 @@ impl Scope<'_> {
         let with_field = self.editor().key_with_hash(hash, &has_field);
         assert!(removed > 0 || with_field.is_some(), "an item has each deadline of the index");
         if let Some(bytes) = with_field {
-            self.notification = Notification::of_group("hash", "hexpired");
+            self.notification = Notification::FIELDS_EXPIRED;
             let expired = self.edit(Key { bytes: &bytes, hash }, |fields: &mut Hash<'_>| {
                 Ok(fields.expire(FIELDS_EXPIRED))
             });
             let fields = expired.expect("a hash has the fields");
             self.shared.removals.note_expired_fields(fields);
-            removed += fields;
+            // A hash whose fields are all due goes as a whole.
+            removed += fields.max(self.shared.has(Feature::LastFieldEvents).into());
         }
         removed
     }

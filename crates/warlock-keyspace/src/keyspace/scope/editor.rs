@@ -14,9 +14,10 @@ use warlock_data::value::tree::Tree;
 use warlock_data::value::{Encoding, Kind};
 use warlock_resp::mutant;
 
+use super::expiry::Expiry;
 use super::shard_locks::{Locker, ShardLocks};
 use super::{Role, SEEN, Scope, WRITER};
-use crate::keyspace::notification::Classes;
+use crate::keyspace::notification::{Classes, Notification};
 use crate::keyspace::pinning::may_be_lock;
 use crate::keyspace::records::is_etcd;
 use crate::keyspace::shared::Shared;
@@ -214,7 +215,7 @@ impl ItemEditor<'_, '_> {
     ) -> (Change, bool) {
         let (db, hasher, clock) = (self.table, self.hasher, self.clock);
         let pins = self.pins;
-        let views = &self.shared.read_views;
+        let (shared, views) = (self.shared, &self.shared.read_views);
         let (table, state) = self.parts(key.hash);
         if db < DATABASES {
             state.touched.note(db, key.hash, state.slot);
@@ -226,7 +227,9 @@ impl ItemEditor<'_, '_> {
         views.keep(db, key, present.as_deref());
         let before = stubbed.or_else(|| present.as_deref().map(|item| Contribution::of(item, db)));
         let has_expired = present.as_deref().is_some_and(|item| item.is_due(clock));
+        let mut expiry = None;
         if let Some(item) = present.as_deref_mut().filter(|_| has_expired) {
+            expiry = Some(Expiry::note(item, clock, shared, db < DATABASES));
             item.set_pinned(false);
         }
         let is_pinned = present.as_deref().filter(|_| !has_expired).map_or(pins, Item::is_pinned);
@@ -265,13 +268,10 @@ impl ItemEditor<'_, '_> {
                 index.add(key.bytes);
             }
         }
-        if has_expired && db < DATABASES {
-            self.shared.removals.note_expired_key();
-        }
         let (exists, differs) =
             (after.is_some(), before.map(|it| it.digest) != after.map(|it| it.digest));
         let is_new = differs && (before.is_none() || has_expired);
-        (Change { has_expired, is_new, exists, differs }, is_outgrown)
+        (Change { expiry, is_new, exists, differs }, is_outgrown)
     }
 
     /// Removes the item of `key`, due or not.
@@ -319,8 +319,8 @@ pub(super) enum Pin {
 /// The effect of a change on a key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Change {
-    /// It had an item that was due.
-    pub(super) has_expired: bool,
+    /// What was due of the item that it had.
+    pub(super) expiry: Option<Expiry>,
     /// It has an item, and had none that anybody saw.
     pub(super) is_new: bool,
     /// It has an item.
@@ -331,5 +331,10 @@ pub(super) struct Change {
 impl Change {
     /// One that makes no key.
     pub(super) const OTHER: Self =
-        Self { has_expired: false, is_new: false, exists: false, differs: true };
+        Self { expiry: None, is_new: false, exists: false, differs: true };
+
+    /// The notifications for the end of the item that was due.
+    pub(super) fn expired(self) -> impl Iterator<Item = Notification> {
+        self.expiry.into_iter().flat_map(Expiry::notifications).copied()
+    }
 }

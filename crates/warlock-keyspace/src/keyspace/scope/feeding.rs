@@ -52,8 +52,8 @@ impl FeedWriter<'_, '_> {
     /// Records a change, after the expiry of the item that it has replaced.
     pub(super) fn record_change(&mut self, key: Key<'_>, change: Change, told: Notification) {
         if change.differs {
-            if change.is_new && change.has_expired {
-                self.record(key, Notification::EXPIRED);
+            if change.is_new {
+                change.expired().for_each(|notification| self.record(key, notification));
             }
             self.record(key, told);
         }
@@ -67,7 +67,8 @@ impl FeedWriter<'_, '_> {
             return;
         }
         // A key that has expired may already have its next value.
-        let has_value = notification != Notification::EXPIRED;
+        let endings = [Notification::EXPIRED, Notification::FIELDS_EXPIRED, Notification::DELETED];
+        let has_value = !endings.contains(&notification);
         for (feed, hash) in index.covering(self.scope.db, key.bytes) {
             let valued = (feed.has_values && has_value).then_some(key);
             self.append(index, (feed, hash), [key.bytes, notification.name.as_bytes()], valued);

@@ -115,10 +115,8 @@ impl Observers<'_> {
         if notification != Notification::NONE {
             state.clients.blocked.note_change(db, key);
         }
-        if change.is_new && change.has_expired {
-            state.notify(db, key.bytes, Notification::EXPIRED);
-        }
         if change.is_new {
+            change.expired().for_each(|notification| state.notify(db, key.bytes, notification));
             state.notify(db, key.bytes, Notification::NEW);
         }
         state.notify(db, key.bytes, notification);

@@ -101,6 +101,23 @@ fn a_key_that_is_replaced_before_its_removal_has_expired_once() {
 }
 
 #[test]
+fn a_hash_that_is_replaced_before_its_removal_has_lost_its_fields_once() {
+    let mut trio = with_feed("PREFIX a VALUES");
+    let pairs = (0..EXPIRED_PER_BATCH).map(|number| format!(" k{number} v")).collect::<String>();
+    run(&mut trio, &["SET b v"]);
+    let mut lines = vec![format!("MSETEX {EXPIRED_PER_BATCH}{pairs} PX 1")];
+    lines.extend((1..=4).map(|number| format!("HSETEX a{number} PX 2 FIELDS 1 f v")));
+    trio.transact(11, &Vec::from_iter(lines.iter().map(String::as_str)));
+    trio.hold_up(2);
+    trio.transact(11, &["SET a1 new", "RENAME b a2", "SREM a3 x", "DEL a4"]);
+    let expected = "hexpired a1,del a1,set a1=new,hexpired a2,del a2,rename_to a2=v,\
+                    hexpired a3,del a3,hexpired a4,del a4";
+    assert_eq!(changes(&mut trio, "f")[8..].join(","), expected);
+    let removals = trio.replicas[0].reader.statistics().removals;
+    assert_eq!(removals.expired_fields, 4);
+}
+
+#[test]
 fn feeds_do_not_feed_on_feeds() {
     let mut trio = with_feed("PREFIX f");
     run(&mut trio, &["FEED.CREATE f2 PREFIX f", "SET f3 v", "XGROUP CREATE f2 g 0"]);
