@@ -10,7 +10,7 @@ use super::code::Hint;
 use super::table::Table;
 use super::value::{Bytes, Id, Text, Value};
 use super::vm::{Coroutine, Function};
-use super::{Allowance, Exhausted, number};
+use super::{Allowance, Edition, Exhausted, number};
 
 /// The objects and the meters of a run.
 #[derive(Default, Debug)]
@@ -27,12 +27,16 @@ pub struct Heap {
     bytes_max: usize,
     /// Empty, and kept for its memory.
     joined: Vec<u8>,
+    /// The fuel with which the run has begun.
+    first_fuel: u64,
+    pub(crate) edition: Edition,
 }
 
 impl Heap {
     /// Begins a run, with nothing but what is [permanent](Self::make_permanent).
     pub(crate) fn begin(&mut self, Allowance { fuel, memory }: Allowance) {
         self.strings.fuel.set(i64::try_from(fuel).unwrap_or(i64::MAX));
+        self.first_fuel = self.fuel();
         (self.bytes, self.threshold, self.bytes_max) = (0, THRESHOLD_MIN, memory);
     }
 
@@ -194,6 +198,11 @@ impl Heap {
         u64::try_from(self.strings.fuel.get()).unwrap_or(0)
     }
 
+    /// The fuel that the run has used so far.
+    pub(crate) fn fuel_used(&self) -> u64 {
+        self.first_fuel - self.fuel()
+    }
+
     /// `rawget`
     #[inline]
     pub fn get(&self, table: Id, key: Value) -> Value {
@@ -262,7 +271,7 @@ impl Heap {
     pub fn coerced(&self, value: Value) -> Option<Bytes> {
         if let Value::Number(number) = value {
             self.strings.charge(if number::exact(number).is_some() { 16 } else { DIGITS_FUEL });
-            return Some(number::show(number));
+            return Some(number::show(number, self.edition));
         }
         let Value::String(id) = value else { return None };
         Some(self.strings[id].bytes.clone())

@@ -9,8 +9,8 @@
 //! - A run leaves nothing behind. Only the libraries outlive it, and they are read-only.
 //!
 //! [`compile`] turns a source into a [`Chunk`]. A [`Vm`] is one run on an [`Interpreter`]. Scripts
-//! can use the safe part of the standard library, `bit`, `struct`, `cjson`, `cmsgpack`, and one
-//! library whose functions the [`Host`] implements.
+//! can use the safe part of the standard library, `bit`, `struct`, `cjson`, `cmsgpack`,
+//! `os.clock`, and one library whose functions the [`Host`] implements.
 
 mod code;
 mod compiler;
@@ -25,7 +25,7 @@ mod vm;
 pub use code::Chunk;
 pub use compiler::compile;
 pub use heap::{BYTES_PER_FUEL, DIGITS_FUEL, Heap, OBJECT_BYTES};
-pub use library::{Arguments, DEPTH_MAX, Export, HostLibrary};
+pub use library::{Arguments, DEPTH_MAX, Edition, Export, HostLibrary};
 pub use value::{Bytes, Id, Value};
 pub use vm::{Fault, Interpreter, Vm};
 

@@ -1,5 +1,6 @@
 //! Numbers as C reads, prints and converts them on x86-64, whatever the processor.
 
+use super::Edition;
 use super::value::Bytes;
 
 /// Reads a number as `strtod` does, with nothing but white space around it. As in C, a zero byte
@@ -56,10 +57,15 @@ pub fn exact(number: f64) -> Option<i64> {
     Some(truncate(number)).filter(|integer| *integer as f64 == number)
 }
 
-/// As Lua shows a number.
-pub(crate) fn show(number: f64) -> Bytes {
+/// As Lua shows a number. The second edition rounds no whole number that a double holds exactly,
+/// because fencing tokens have 16 digits.
+pub(crate) fn show(number: f64, edition: Edition) -> Bytes {
     const DIGITS: usize = 14;
-    let is_short = number.abs() < 1e14 && (number != 0.0 || number.is_sign_positive());
+    let most = match edition {
+        Edition::First => 1e14 - 1.0,
+        Edition::Second => (1_u64 << f64::MANTISSA_DIGITS) as f64,
+    };
+    let is_short = number.abs() <= most && (number != 0.0 || number.is_sign_positive());
     match exact(number).filter(|_| is_short) {
         Some(integer) => itoa::Buffer::new().format(integer).as_bytes().into(),
         None => general(number, DIGITS, false).as_bytes().into(),

@@ -125,6 +125,7 @@ impl Interpreter {
     /// Creates the libraries.
     pub fn new(host: &HostLibrary) -> Self {
         let mut heap = Heap::default();
+        heap.edition = host.edition;
         heap.begin(Allowance { fuel: u64::MAX, memory: usize::MAX / 4 });
         let libraries = library::install(&mut heap, host).expect("there is no limit");
         heap.make_permanent();

@@ -58,10 +58,13 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       `INFO` and the like describe \
                       [the cluster](../operating/monitoring.md#info-in-a-script), \
                       not a node. A script tracks the keys that it declares and those that it \
-                      reads. Lua differs as follows: `pairs` iterates in insertion order; \
+                      reads. Lua differs as follows: whole numbers up to 2^53 become text with all \
+                      their digits, so that fencing tokens stay exact; `os.clock` counts the work \
+                      of the script, not time; the settings of `cjson` last for one script; \
+                      `pairs` iterates in insertion order; \
                       `table.sort` is stable; `#` may stop at a different hole; tables are never \
                       weak; a zero byte does not end a string in `%s` or in a status reply; a \
-                      pattern has at most 200 items that can backtrack; `os`, `newproxy`, \
+                      pattern has at most 200 items that can backtrack; `newproxy`, \
                       `string.dump`, `arg`, `cjson.new` and the debugger are absent. The same \
                       applies to the other `EVAL` commands.";
 const REPEATED: &str = "Returns at most 2,097,152 elements per call.";

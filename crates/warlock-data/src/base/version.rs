@@ -209,6 +209,9 @@ features! {
     FeedResets since 6,
     /// A hash whose last field expires causes `hexpired` and `del`. Before, it causes `expired`.
     LastFieldEvents since 6,
+    /// Lua shows whole numbers up to 2^53 exactly, and has `os.clock` and
+    /// `cjson.decode_array_with_array_mt`. Before, it rounds numbers to 14 digits.
+    NewerLua since 6,
 }
 
 #[cfg(test)]

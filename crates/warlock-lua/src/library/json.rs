@@ -1,6 +1,6 @@
 //! `cjson`. Its strings are any bytes, and its errors are those that scripts may look at.
 
-use super::{Arguments, DEPTH_MAX, Native, integer, table_of};
+use super::{Arguments, DEPTH_MAX, Edition, Native, bind, integer, table_of};
 use crate::heap::{DIGITS_FUEL, Heap};
 use crate::value::{Id, Value};
 use crate::vm::{Fault, Vm};
@@ -22,10 +22,26 @@ const FUNCTIONS: &[Native] = &[
     }),
 ];
 
-pub(super) fn install(heap: &mut Heap) -> Result<Id, Exhausted> {
+const MARK_ARRAYS: Native =
+    Native("decode_array_with_array_mt", |vm, it| switch(vm, it, |it| &mut it.marks_arrays));
+
+/// A table whose metatable has this field is an array, even if it is empty.
+const ARRAY_MARK: &str = "__is_cjson_array";
+
+pub(super) fn install(heap: &mut Heap, edition: Edition) -> Result<Id, Exhausted> {
     let json = table_of(heap, FUNCTIONS)?;
     heap.set_field(json, "null", Value::Null)?;
+    if edition == Edition::Second {
+        let function = bind(heap, &MARK_ARRAYS, &[])?;
+        heap.set_field(json, MARK_ARRAYS.0, function)?;
+    }
     Ok(json)
+}
+
+pub(super) fn array_metatable(heap: &mut Heap) -> Result<Id, Exhausted> {
+    let metatable = heap.new_table(Vec::new())?;
+    heap.set_field(metatable, ARRAY_MARK, Value::True)?;
+    Ok(metatable)
 }
 
 /// What a script has set; the next one finds the defaults again.
@@ -36,6 +52,8 @@ pub(super) struct Settings {
     precision: usize,
     encodes_invalid: bool,
     decodes_invalid: bool,
+    /// Decoded arrays get the [mark](ARRAY_MARK).
+    marks_arrays: bool,
     /// Has no effect.
     keeps_buffer: bool,
     /// An array that is longer than `sparse_safe`, and `sparse_ratio` times as long as it has
@@ -53,6 +71,7 @@ impl Default for Settings {
             precision: 14,
             encodes_invalid: false,
             decodes_invalid: true,
+            marks_arrays: false,
             keeps_buffer: true,
             converts_sparse: false,
             sparse_ratio: 2,
@@ -145,10 +164,15 @@ fn write_string(vm: &Vm<'_>, string: &[u8], out: &mut Vec<u8>) -> Result<(), Fau
 }
 
 fn write_table(vm: &mut Vm<'_>, table: Id, depth: usize, out: &mut Vec<u8>) -> Result<(), Fault> {
-    let length = array_length(vm, table)?;
-    if length > 0 {
+    let is_marked = is_marked(vm, table);
+    let length = match is_marked {
+        true => i64::try_from(vm.heap.tables[table].length()).unwrap_or(i64::MAX),
+        false => array_length(vm, table)?,
+    };
+    if length > 0 || is_marked {
+        out.push(b'[');
         for index in 1..=length {
-            out.push(if index == 1 { b'[' } else { b',' });
+            out.extend((index > 1).then_some(b','));
             write(vm, vm.heap.get(table, integer(index)), depth, out)?;
         }
         return vm.extend(out, b"]");
@@ -167,6 +191,11 @@ fn write_table(vm: &mut Vm<'_>, table: Id, depth: usize, out: &mut Vec<u8>) -> R
         write(vm, value, depth, out)?;
     }
     vm.extend(out, b"}")
+}
+
+fn is_marked(vm: &Vm<'_>, table: Id) -> bool {
+    let metatable = vm.libraries.array_metatable.and(vm.heap.tables[table].metatable);
+    metatable.is_some_and(|it| vm.heap.field(it, ARRAY_MARK).is_true())
 }
 
 /// The highest index of a table that is an array; else 0.
@@ -223,6 +252,9 @@ impl Decoder<'_, '_> {
             return Err(self.vm.error(text));
         }
         let (table, mut token) = (self.vm.heap.new_table(Vec::new())?, self.token()?);
+        if last == "T_ARR_END" && self.vm.scratch.json.marks_arrays {
+            self.vm.heap.tables[table].metatable = self.vm.libraries.array_metatable;
+        }
         if token.1 == last {
             return Ok(Value::Table(table));
         }

@@ -10,6 +10,7 @@ mod format;
 mod json;
 mod math;
 mod msgpack;
+mod os;
 mod patterns;
 mod strings;
 mod structs;
@@ -39,6 +40,18 @@ pub struct HostLibrary {
     pub fields: Vec<(&'static str, Export)>,
     /// Its fields under [`Vm::restrict_globals`], where there are no other globals.
     pub restricted: Vec<(&'static str, Export)>,
+    /// The language and the other libraries.
+    pub edition: Edition,
+}
+
+/// What scripts find besides the library of the host. Old logs need the older one.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum Edition {
+    /// That of Redis 7.2.
+    #[default]
+    First,
+    /// It adds `os.clock` and arrays that `cjson` keeps, and shows whole numbers exactly.
+    Second,
 }
 
 /// The value of a field of a [`HostLibrary`].
@@ -58,6 +71,8 @@ pub(crate) struct Libraries {
     pub(crate) globals: Id,
     pub(crate) restricted: Id,
     pub(crate) string_metatable: Id,
+    /// What marks an array for `cjson`, unless the edition has no such mark.
+    array_metatable: Option<Id>,
     /// Where `KEYS` and `ARGV` are among the globals.
     pub(crate) list_places: [usize; 2],
 }
@@ -86,7 +101,7 @@ pub(crate) fn install(heap: &mut Heap, host: &HostLibrary) -> Result<Libraries, 
         ("coroutine", table_of(heap, coroutines::FUNCTIONS)?),
         ("bit", table_of(heap, bits::FUNCTIONS)?),
         ("struct", table_of(heap, structs::FUNCTIONS)?),
-        ("cjson", json::install(heap)?),
+        ("cjson", json::install(heap, host.edition)?),
         ("cmsgpack", table_of(heap, msgpack::FUNCTIONS)?),
     ];
     let of_host = export(heap, &host.fields)?;
@@ -99,6 +114,12 @@ pub(crate) fn install(heap: &mut Heap, host: &HostLibrary) -> Result<Libraries, 
                 heap.set_field(library, field, text)?;
             }
         }
+    }
+    let mut array_metatable = None;
+    if host.edition == Edition::Second {
+        let os = table_of(heap, os::FUNCTIONS)?;
+        heap.set_field(globals, "os", Value::Table(os))?;
+        array_metatable = Some(json::array_metatable(heap)?);
     }
     let list_names = [heap.new_string(b"KEYS")?, heap.new_string(b"ARGV")?];
     for value in [Value::True, Value::Nil] {
@@ -119,7 +140,7 @@ pub(crate) fn install(heap: &mut Heap, host: &HostLibrary) -> Result<Libraries, 
     heap.set_field(string_metatable, "__index", Value::Table(string))?;
     let place_of = |name| heap.tables[globals].place_of(name, &heap.strings);
     let list_places = list_names.map(|name| place_of(name).expect("it was set above"));
-    Ok(Libraries { globals, restricted, string_metatable, list_places })
+    Ok(Libraries { globals, restricted, string_metatable, array_metatable, list_places })
 }
 
 fn export(heap: &mut Heap, fields: &[(&str, Export)]) -> Result<Id, Exhausted> {

@@ -6,7 +6,7 @@
 //! every other one is a [`Feature`]. `docs/internals/versions.md` describes how to add one.
 
 use warlock_data::base::version::{Feature, Version};
-use warlock_keyspace::features::scripts::Dialect;
+use warlock_keyspace::features::scripts::{Dialect, Edition};
 use warlock_keyspace::keyspace::settings::ClockFreeReads;
 use warlock_rdb::Formats;
 use warlock_resp::Request;
@@ -182,15 +182,22 @@ impl Legacy for Version {
     }
 
     fn dialect(self) -> Dialect {
+        let edition = if self.has(Feature::NewerLua) { Edition::Second } else { Edition::First };
         if self.has(Feature::ServerInScripts) {
             let number = if self.has(Feature::NewerRedis) { 0x08_04_00 } else { 0x07_04_00 };
             Dialect {
                 redis_version: redis_version(self, false),
                 redis_version_number: number,
                 has_server: true,
+                edition,
             }
         } else {
-            Dialect { redis_version: "7.2.4", redis_version_number: 0x07_02_04, has_server: false }
+            Dialect {
+                redis_version: "7.2.4",
+                redis_version_number: 0x07_02_04,
+                has_server: false,
+                edition,
+            }
         }
     }
 

@@ -46,6 +46,8 @@ fn random_programs_do_what_they_do_in_redis() {
     let (redis, mut replica, mut draw) =
         (Redis::start(), Replica::new(crate::small()), Draw(seed(1)));
     let (mut oracle, mut different, mut completed) = (redis.connect(), Vec::new(), 0);
+    // Later versions show whole numbers from 10^14 on exactly, where Redis rounds them.
+    replica.applier.request_feature_version(5);
     let grammar = grammar();
     for _ in 0..wanted {
         let mut program = String::new();

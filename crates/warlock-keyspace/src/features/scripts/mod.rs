@@ -6,6 +6,7 @@ mod replies;
 
 use std::sync::Arc;
 
+pub use warlock_lua::Edition;
 use warlock_lua::{Allowance, Chunk, Exhausted, Fault, Value, Vm};
 use warlock_resp::{ReplyWriter, Request};
 
@@ -141,6 +142,13 @@ mod tests {
 
     use super::*;
 
+    const DIALECT: Dialect = Dialect {
+        redis_version: "",
+        redis_version_number: 0,
+        has_server: true,
+        edition: Edition::Second,
+    };
+
     /// Replies nil to `get`. Otherwise it returns the arguments, each behind an empty array.
     struct Stub;
 
@@ -188,10 +196,9 @@ mod tests {
         let source = "return redis.call('x', -0, -7, 2^52, 2^53, 1.5, -1e300)";
         let chunk = Arc::new(compile("script", source.as_bytes()).unwrap());
         let invocation = Invocation { chunk: &chunk, function: None, keys: &[], arguments: &[] };
-        let dialect = Dialect { redis_version: "", redis_version_number: 0, has_server: true };
         let (mut allowance, mut out) = (Allowance { fuel: 10_000, memory: 1 << 20 }, Vec::new());
         let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
-        Interpreter::new(dialect).run(invocation, &mut allowance, &mut Stub, &mut reply).unwrap();
+        Interpreter::new(DIALECT).run(invocation, &mut allowance, &mut Stub, &mut reply).unwrap();
         let words = ["0", "-7", "4503599627370496", "9007199254740992", "1.5", "-1e+300"];
         let each = words.map(|it| format!("*2\r\n*0\r\n${}\r\n{it}\r\n", it.len()));
         assert_eq!(String::from_utf8(out).unwrap(), format!("*6\r\n{}", each.concat()));
@@ -207,8 +214,7 @@ mod tests {
             redis.replicate_commands()
             return table.concat(all, ',') .. tostring(redis.call('get', KEYS[1]))";
         let chunk = Arc::new(compile("script", source.as_bytes()).unwrap());
-        let dialect = Dialect { redis_version: "", redis_version_number: 0, has_server: true };
-        let mut interpreter = Interpreter::new(dialect);
+        let mut interpreter = Interpreter::new(DIALECT);
         let runs = [(); 2].map(|()| {
             let invocation =
                 Invocation { chunk: &chunk, function: None, keys: &[b"key"], arguments: &[] };

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use sha1::{Digest as _, Sha1};
 use warlock_lua::{
-    Arguments, BYTES_PER_FUEL, Bytes, Chunk, DIGITS_FUEL, Export, Fault, Host, HostLibrary, Id,
-    Value, Vm, number,
+    Arguments, BYTES_PER_FUEL, Bytes, Chunk, DIGITS_FUEL, Edition, Export, Fault, Host,
+    HostLibrary, Id, Value, Vm, number,
 };
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 
@@ -43,6 +43,8 @@ pub struct Dialect {
     pub redis_version_number: i64,
     /// The library is also called `server`, and has the constants of Valkey.
     pub has_server: bool,
+    /// The language and the other libraries.
+    pub edition: Edition,
 }
 
 /// Of Valkey, the commands of its first release are there, which are those of Redis 7.2.
@@ -76,7 +78,8 @@ pub(super) fn library(dialect: Dialect) -> HostLibrary {
         functions().filter(|it| it.0 != REGISTER).chain(constants.clone()).chain(replication);
     let restricted = functions().filter(|it| ["log", REGISTER].contains(&it.0)).chain(constants);
     let names: &[&str] = if dialect.has_server { &["redis", "server"] } else { &["redis"] };
-    HostLibrary { names, fields: fields.collect(), restricted: restricted.collect() }
+    let edition = dialect.edition;
+    HostLibrary { names, fields: fields.collect(), restricted: restricted.collect(), edition }
 }
 
 /// The implementation of the library for one run.

@@ -1,5 +1,6 @@
 //! Scripts that go wrong, by accident or on purpose: each ends, alike on all replicas.
 
+mod editions;
 mod server;
 
 use warlock_resp::{Protocol, ReplyWriter, Value};
