@@ -44,6 +44,8 @@ test('keys hold text, bytes and large integers unchanged', async () => {
   ]);
   await assert.rejects(failing, { code: 'WRONGTYPE', outcome: 'executed' });
   assert.equal(await warlock.read('HGET', 'h', 'base64'), 'y');
+  const script = warlock.read('EVAL', "return redis.call('GET', 'h')", 0);
+  await assert.rejects(script, { code: 'WRONGTYPE', outcome: 'executed' });
   assert.deepEqual([await warlock.delete(key), await warlock.delete(key)], [true, false]);
 });
 

@@ -51,7 +51,10 @@ export async function request(route, { method = 'GET', body, signal, isLogin = f
   }).catch(unanswered);
   connection.node = response.headers.get('Warlock-Node') ?? connection.node;
   if (response.ok) return response;
-  const { code = '', detail = response.statusText } = await response.json().catch(() => ({}));
+  const answer = await response.json().catch(() => ({}));
+  // A script or a transaction that was executed and has failed. The caller reports its error.
+  if (response.status === 500 && answer.error) return Response.json(answer);
+  const { code = '', detail = response.statusText } = answer;
   if (response.status === 401 && !isLogin && token === sessionStorage.getItem(TOKEN)) {
     sessionStorage.removeItem(TOKEN);
     connection.onLoginNeeded();

@@ -1,13 +1,13 @@
 //! Any command, or a transaction, as JSON.
 //!
-//! The status tells whether the request was executed (G2), not whether it has succeeded. An error
-//! that may follow an effect is therefore in the body of a 200. A used serial is such an effect.
+//! 4xx says that the request was not executed (G2), so an error that may follow an effect gets 500.
+//! A call that has used its serial gets 200 with its error, because 200 moves the serial on.
 
 pub(super) mod call;
 mod outcome;
 mod treatment;
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use warlock_bridge::auth::Caller;
@@ -85,11 +85,13 @@ routes! {
 #[cfg_attr(test, utoipa::path(post, path = "/v1/command", tag = "commands",
     params(Once), request_body = Commands,
     responses(
-        (status = 200, body = Outcome, description = "The request was executed. A script, a list \
-            or a call with a serial may have failed nevertheless, and then there is an `error`."),
+        (status = 200, body = Outcome, description = "The request was executed. A call with a \
+            serial may have failed nevertheless, and then there is an `error`."),
         (status = 404, description = "The script, session or group of the command does not exist."),
         (status = 409, description = "The command conflicts with the data, or the serial with \
             those that were used."),
+        (status = 500, body = Outcome, description = "With an `error`: a script or a list has \
+            failed, and keeps its writes. Otherwise the gateway has a bug."),
     ),
 ))]
 async fn run_command(
@@ -111,7 +113,11 @@ async fn run_command(
         (Call::List(_), Some(replies)) => Outcome::of_list(replies),
         _ => Outcome::of_one(&reply),
     };
-    respond_at_length(&caller, access_of(&caller, &call, once), &outcome)
+    let mut response = respond_at_length(&caller, access_of(&caller, &call, once), &outcome)?;
+    if outcome.has_failed() && once.is_none() {
+        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+    }
+    Ok(response)
 }
 
 impl Once {

@@ -146,7 +146,9 @@ export class Http {
       clearTimeout(timer);
       undo();
     }
-    if (!response.ok) throw refusal(url, response.status, text);
+    // A script or a transaction that was executed and has failed. The caller reports its error.
+    const hasFailed = response.status === 500 && isRecord(parseResponse(text)?.['error']);
+    if (!response.ok && !hasFailed) throw refusal(url, response.status, text);
     const json = parseResponse(text || '{}');
     if (json === undefined) throw refusal(url, 502, text);
     if (!(this.cluster && this.keepsToCluster))

@@ -58,7 +58,7 @@ pub(super) fn the_status_tells_whether_it_was_executed(node: &Node) {
     ];
     let runs = executed.len().to_string();
     for (command, code) in executed {
-        assert_eq!(run(&mut http, command).assert_status(200).json()["error"]["code"], code);
+        assert_eq!(run(&mut http, command).assert_status(500).json()["error"]["code"], code);
     }
     for (command, status, code) in [
         (json!(["LPUSH", "n", 1]), 409, "WRONGTYPE"),

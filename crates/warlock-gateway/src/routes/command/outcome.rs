@@ -51,6 +51,10 @@ impl<'a> Outcome<'a> {
         Self { result: error.is_none().then_some(Json(reply)), error, ..Self::default() }
     }
 
+    pub(super) const fn has_failed(&self) -> bool {
+        self.error.is_some()
+    }
+
     pub(super) fn of_list(replies: &'a [Reply]) -> Self {
         let error = replies.iter().enumerate().find_map(|(index, it)| Failure::of(it, Some(index)));
         Self { results: Some(replies.iter().map(Json).collect()), error, ..Self::default() }

@@ -190,7 +190,7 @@ fn add_errors(method: &str, operation: &mut Operation) {
             && method != "HEAD"
         {
             let problem = Content::new(Some(Ref::from_schema_name(Problem::name())));
-            *content = [(MEDIA_TYPE.to_owned(), problem.into())].into();
+            content.insert(MEDIA_TYPE.to_owned(), problem.into());
         }
     }
 }
