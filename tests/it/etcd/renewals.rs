@@ -68,6 +68,27 @@ fn the_address_of_a_grant_may_renew_without_a_token_and_do_nothing_else() {
 }
 
 #[test]
+fn a_second_address_of_the_user_may_renew_without_a_token() {
+    let cluster = builder().start();
+    let (node, stranger) = (cluster.node(1), Etcd::of(cluster.node(2)));
+    let names = ["first", "second"];
+    names
+        .iter()
+        .for_each(|it| drop(command(node, &format!("ACL SETUSER {it} on >secret ~* +@etcd"))));
+    let users = names.map(|name| stranger.log_in(name));
+    let [first, second] = users.each_ref().map(Etcd::grant);
+    node.connect().ok(&["CONFIG", "SET", "requirepass", "secret"]);
+    let proxy = Etcd::of(cluster.node(3)).elsewhere();
+    let renew = |id| proxy.call("LeaseKeepAlive", json!({"ID": id})).map(|it| it["TTL"].clone());
+    assert_eq!([first, second].map(renew), [(); 2].map(|()| Err(NO_USER.to_owned())));
+
+    stranger.elsewhere().log_in("first");
+    assert_eq!([first, second].map(renew), [Ok(json!(3600)), Err(NO_USER.to_owned())]);
+    users[1].elsewhere().get("key");
+    eventually("the use of a token counts as a login", || renew(second));
+}
+
+#[test]
 fn a_lease_outlasts_a_longer_loss_of_the_majority() {
     const TTL: Duration = Duration::from_secs(8);
     let mut cluster = builder().start();

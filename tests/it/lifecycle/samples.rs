@@ -194,6 +194,9 @@ impl Generator {
         let session = self.new_token(&format!("SESSION.OPEN {ttl} NAME holder{round}"));
         let token = self.new_token(&format!("LOCK.ACQUIRE owned:{round} first SESSION {session}"));
         self.run(&format!("LOCK.ACQUIRE owned:{round} second PX {ttl} QUEUE 0"));
+        // The grant of a user records its address.
+        self.run(&format!("ETCD.LEASE GRANT {} 86400 FROM 192.0.2.{round}", 1000 + round));
+        self.run(&format!("ETCD.LEASE REVOKE {}", 1000 + round));
         (self.node, self.holdings.owned) = (anonymous, Some((session, token)));
     }
 

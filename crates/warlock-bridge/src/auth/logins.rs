@@ -72,7 +72,10 @@ impl Gateway {
     ) -> Result<String, Problem> {
         let login = Arc::new(Login { password: Some(password(name, secret)?), ..Login::default() });
         let user = verify(self, peer, &login).await?;
-        self.issue_shared(Purpose::Extensible, peer, &pin(&login, user), TOKEN_TTL).await
+        let (name, login) = (user.name.clone(), pin(&login, user));
+        let token = self.issue_shared(Purpose::Extensible, peer, &login, TOKEN_TTL).await?;
+        self.0.tokens.addresses.add(&name, peer.address.ip());
+        Ok(token)
     }
 }
 
@@ -124,8 +127,8 @@ impl Caller {
         Ok(Self::granted(gateway, peer, Arc::clone(&token.login), Some(token)))
     }
 
-    /// The owner of an etcd lease that was granted to the address of `peer`, with the right to
-    /// renew and no other. There is none if the lease has ended.
+    /// The owner of an etcd lease, if that user has logged in at the address of `peer`, with the
+    /// right to renew and no other. There is none if the lease has ended.
     ///
     /// # Errors
     /// `WRONGPASS` if the address has no right to the lease.
@@ -142,10 +145,12 @@ impl Caller {
         Ok((!bearer.is_empty()).then(|| Self::granted(gateway, peer, login, None).renewing()))
     }
 
-    /// Notes a use of a token from [`Gateway::issue_token`], which extends it now and then. The
-    /// request does not wait for that.
+    /// Notes a use of a token from [`Gateway::issue_token`], which extends it now and then, and
+    /// at each new address of its user. The request does not wait for that.
     pub fn keep_token_alive(&self, peer: &Peer) {
-        if let Some(token) = self.token.as_ref().filter(|it| it.takes_extension(Instant::now())) {
+        let Some(token) = &self.token else { return };
+        let is_new = self.gateway.0.tokens.addresses.add(token.owner(), peer.address.ip());
+        if token.takes_extension(Instant::now()) || is_new {
             tokio::spawn(self.gateway.clone().extend_token(Arc::clone(token), peer.clone()));
         }
     }

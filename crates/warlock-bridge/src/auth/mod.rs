@@ -1,5 +1,6 @@
 //! Who sends a request (G3). The node gives every verdict; the gateway only remembers what to show.
 
+mod addresses;
 mod caller;
 mod gates;
 mod gateway;

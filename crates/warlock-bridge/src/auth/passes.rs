@@ -86,6 +86,8 @@ impl Gateway {
         let option = [b"EXTEND", &token.key[..], ttl_ms.as_bytes()];
         if self.0.links.ask_about_pass(&stranger, Access::Write, &option).await.is_ok() {
             self.0.tokens.end(&token);
+        } else {
+            self.0.tokens.addresses.remove(token.owner(), peer.address.ip());
         }
     }
 

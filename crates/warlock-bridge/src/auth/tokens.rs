@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use warlock_errors::HttpError;
 
+use super::addresses::Addresses;
 use crate::limits::{EXTENSION_RETRY, TOKENS_MAX, TOKENS_PER_USER_MAX};
 use crate::link::Login;
 use crate::problem::Problem;
@@ -21,6 +22,7 @@ pub(super) type Key = [u8; 32];
 pub(super) struct Tokens {
     prefix: &'static str,
     table: Mutex<Table>,
+    pub(super) addresses: Addresses,
 }
 
 /// What a token or ticket stands for.
@@ -47,7 +49,7 @@ struct Table {
 impl Tokens {
     /// Every secret starts with `prefix`, so that scanners find one that has leaked.
     pub(super) fn new(prefix: &'static str) -> Self {
-        Self { prefix, table: Mutex::default() }
+        Self { prefix, table: Mutex::default(), addresses: Addresses::default() }
     }
 
     /// Makes a secret that stands for `login` from `now` until `expires`.
@@ -162,7 +164,7 @@ impl Grant {
         _ = timeout_at(self.expires, has_ended.wait_for(|it| *it)).await;
     }
 
-    fn owner(&self) -> &str {
+    pub(super) fn owner(&self) -> &str {
         self.login.user.as_ref().map_or("", |user| &user.name)
     }
 }

@@ -33,7 +33,7 @@ pub enum Basis {
     Password([u8; 32]),
     /// A certificate that names the user in this field.
     Certificate(CertificateField),
-    /// The address that was granted an etcd lease. It allows only renewals, and is never stored.
+    /// An address that may renew an etcd lease. It allows only renewals, and is never stored.
     LeaseAddress,
 }
 

@@ -594,6 +594,10 @@ pub const ETCD_TTL_S_MIN: i64 = 2;
 /// Microseconds without a batch that count as an outage, if a new master ends them.
 pub const ETCD_OUTAGE_US: u64 = 1_000_000;
 
+/// Limit (etcd): Addresses of logins that may renew leases without a token. The one with the oldest
+/// login loses that right.
+pub const ETCD_ADDRESSES_MAX: u64 = 16_384;
+
 /// Bytes of the address that an etcd lease records.
 pub const ETCD_ADDRESS_LENGTH: usize = 64;
 

@@ -212,6 +212,9 @@ features! {
     /// Lua shows whole numbers up to 2^53 exactly, and has `os.clock` and
     /// `cjson.decode_array_with_array_mt`. Before, it rounds numbers to 14 digits.
     NewerLua since 6,
+    /// The state has the addresses at which users of the etcd API have logged in, and each may
+    /// renew the leases of its user.
+    EtcdLoginAddresses since 6,
 }
 
 #[cfg(test)]

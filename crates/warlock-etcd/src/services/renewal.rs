@@ -1,7 +1,7 @@
 //! `LeaseKeepAlive`, and in whose name it renews.
 //!
 //! etcd asks for no login here, and `etcd grpc-proxy` shows none. Without a valid token, a client
-//! may therefore renew the leases that were granted to its address (A6).
+//! may therefore renew the leases of users who have logged in at its address (A6).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

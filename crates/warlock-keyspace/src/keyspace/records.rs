@@ -29,6 +29,7 @@ pub const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("UNPINNING"), "pass over pinned keys"),
     (PARTS, Keys::Named("FEEDS"), FEEDS),
     (PARTS, Keys::Named(ETCD), ETCD_KEYS),
+    (PARTS, Keys::Named(ETCD_ADDRESSES), "addresses of logins"),
     (PARTS, Keys::Named("ACCESS"), "users"),
     (PARTS, Keys::Named("PLACEMENT"), "holders and priorities"),
     (PARTS, Keys::Prefixed("pass:"), "token or ticket"),
@@ -88,6 +89,7 @@ pub const WAITER: &str = "client: blocked";
 pub const SUBSCRIPTION: &str = "client: subscribed";
 pub const REDIS_REPLIES: &str = "checksum of backing Redis replies";
 
+pub(crate) const ETCD_ADDRESSES: &str = "ADDRESSES";
 pub(crate) const OBJECT_CLIENTS_PREFIX: &str = "object clients:";
 pub(crate) const OBJECT_HISTORY_PREFIX: &str = "object history:";
 

@@ -71,7 +71,13 @@ fn try_apply(
     if let [Change::Pass(change)] = changes[..]
         && keyspace.shared.has(Feature::Passes)
     {
-        return change_pass(keyspace, change);
+        let count = change_pass(keyspace, change)?;
+        if let PassChange::IssueExtensible { key, .. } | PassChange::Extend { key, .. } = change
+            && let Some(pass) = keyspace.shared.security.pass(&key)
+        {
+            etcd::addresses::note(&mut keyspace.scope(0), pass.bearer.user, address.as_bytes());
+        }
+        return Ok(count);
     }
     if let [Change::Quota { prefix, max_bytes }] = &changes[..]
         && keyspace.shared.has(Feature::Tenants)

@@ -12,6 +12,7 @@ use warlock_data::base::limits::{
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
+use super::addresses;
 use super::compaction::edit_deleting;
 use super::space::{Space, WHOLE};
 use crate::features::locks::{Locks, Session};
@@ -28,7 +29,7 @@ const ASKED_TTL_MAX: i64 = 9_000_000_000;
 pub enum Lessee {
     /// There is no such lease.
     Nobody,
-    /// This user was granted it at that address.
+    /// This user was granted it, and has logged in at that address.
     User(User),
     /// The address has no right to it.
     Other,
@@ -44,7 +45,8 @@ pub fn grant(scope: &mut Scope<'_>, id: i64, ttl: i64, address: &[u8]) -> Outcom
     } else if Space::of(scope)?.session_of(id).is_some() {
         return Err("ERR etcdserver: lease already exists".into());
     }
-    open(scope, (id, ttl), scope.state().user, address)
+    let user = scope.state().user;
+    open(scope, (id, ttl), user, address).inspect(|_| addresses::note(scope, user, address))
 }
 
 pub(super) fn open(
@@ -82,6 +84,19 @@ pub fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i64> {
     let Some((number, session)) = owned(scope, space, id)? else { return Ok(0) };
     let ttl = (session.ttl_ms / 1000).cast_signed();
     Locks::with(scope, |locks| locks.sessions().renew(number, session)).map(|()| ttl)
+}
+
+/// For whom a client at `address` may renew a lease.
+pub fn lessee(scope: &mut Scope<'_>, id: i64, address: &[u8]) -> Outcome<Lessee> {
+    let space = Space::of(scope)?;
+    scope.release()?;
+    Ok(match space.grant_of(id) {
+        Some((user, at)) if at == address || addresses::has(scope, user, address)? => {
+            Lessee::User(user)
+        }
+        None if space.lease(id).is_none() => Lessee::Nobody,
+        Some(_) | None => Lessee::Other,
+    })
 }
 
 /// Gives its whole time to live to each lease that was not over at this log time.
@@ -167,11 +182,10 @@ impl Space {
         self.lease(id)?.first_chunk().copied().map(u64::from_be_bytes)
     }
 
-    pub fn lessee(&self, id: i64, address: &[u8]) -> Lessee {
-        let Some(lease) = self.lease(id) else { return Lessee::Nobody };
-        let grant = lease[size_of::<u64>()..].split_first_chunk().filter(|(_, at)| *at == address);
-        let user = grant.and_then(|(user, _)| u64::from_be_bytes(*user).try_into().ok());
-        user.map_or(Lessee::Other, |number| Lessee::User(User(number)))
+    /// The user of a lease, and the address of its grant. An imported or anonymous one has neither.
+    fn grant_of(&self, id: i64) -> Option<(User, &[u8])> {
+        let (user, address) = self.lease(id)?[size_of::<u64>()..].split_first_chunk()?;
+        Some((User(u64::from_be_bytes(*user).try_into().ok()?), address))
     }
 
     /// What follows the id in the element of a lease.

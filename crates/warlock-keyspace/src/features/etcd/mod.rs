@@ -3,6 +3,7 @@
 //! It is one hidden record, the [`Space`], so snapshots, digests, backups and all backends carry
 //! it, and flushes, eviction and feeds never reach it. `docs/internals/etcd.md` describes it.
 
+pub mod addresses;
 mod changes;
 mod compaction;
 mod contenders;

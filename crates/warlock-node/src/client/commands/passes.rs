@@ -69,7 +69,13 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
     if call.node.status().master.is_none() || call.node.shared.is_below_floor() {
         return Err(NO_MASTER.into());
     }
-    Ok(Next::Act(Box::new(Act::of_node("", vec![Change::Pass(change)]))))
+    let act = Act { address: address_of(call), ..Act::of_node("", vec![Change::Pass(change)]) };
+    Ok(Next::Act(Box::new(act)))
+}
+
+/// The IP address of the client, as the state keeps it for the renewals of leases.
+fn address_of(call: &Call<'_>) -> String {
+    call.connection.client.peer().ip().to_canonical().to_string()
 }
 
 fn check(call: &mut Call<'_>) -> Outcome {
@@ -113,7 +119,7 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
 
 /// The exception to A6: `etcd grpc-proxy` renews the leases of its clients without their tokens.
 fn find_lessee(call: &mut Call<'_>) -> Outcome {
-    let address = call.connection.client.peer().ip().to_canonical().to_string();
+    let address = address_of(call);
     let lessee =
         call.node.shared.store.etcd().lessee(call.args.next_integer()?, address.as_bytes());
     match lessee.ok_or(UNLEARNED)? {

@@ -2,7 +2,7 @@
 
 use warlock_data::base::limits::ETCD_PAGE_CHANGES;
 use warlock_data::base::version::Feature;
-use warlock_keyspace::features::etcd::leases::Lessee;
+use warlock_keyspace::features::etcd::leases::{self, Lessee};
 use warlock_keyspace::features::etcd::{ChangesQuery, Space, reply_changes};
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::shared::Shared;
@@ -15,7 +15,7 @@ const INCOMPLETE: &str = "TRYAGAIN the etcd keys are not complete yet";
 #[derive(Clone, Copy, Debug)]
 pub struct EtcdReader<'a>(pub(super) &'a Shared);
 
-impl EtcdReader<'_> {
+impl<'a> EtcdReader<'a> {
     /// For whom a client at `address` may renew an etcd lease, unless that cannot be read now.
     #[must_use]
     pub fn lessee(self, id: i64, address: &[u8]) -> Option<Lessee> {
@@ -23,7 +23,9 @@ impl EtcdReader<'_> {
         if !is_on || !self.0.has(Feature::EtcdLeaseAddresses) {
             return Some(Lessee::Other);
         }
-        self.look(|space| space.lessee(id, address))
+        let mut scope = self.scope()?;
+        let lessee = leases::lessee(&mut scope, id, address).ok()?;
+        scope.release().ok().map(|()| lessee)
     }
 
     /// A hash of all etcd keys at a revision, with the newest and the compacted revision. It may
@@ -51,9 +53,12 @@ impl EtcdReader<'_> {
     }
 
     fn look<T>(self, look: impl FnOnce(&Space) -> T) -> Option<T> {
-        let is_seeded = self.0.hasher().is_seeded();
-        let mut scope = is_seeded.then(|| Scope::of_reader(self.0, 0, 0, None))?;
+        let mut scope = self.scope()?;
         let space = Space::of(&mut scope).ok()?;
         scope.release().ok().map(|()| look(&space))
+    }
+
+    fn scope(self) -> Option<Scope<'a>> {
+        self.0.hasher().is_seeded().then(|| Scope::of_reader(self.0, 0, 0, None))
     }
 }

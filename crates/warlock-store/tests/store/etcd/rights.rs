@@ -145,6 +145,32 @@ fn a_lease_keeps_the_address_of_its_grant() {
 }
 
 #[test]
+fn each_address_of_a_login_may_renew_the_leases_of_its_user_after_the_token_has_ended() {
+    let (mut trio, key, ttl_ms) = (with_users("+@all"), [1; 32], 1000);
+    trio.ask(APP, "ETCD.LEASE GRANT 1 60 FROM grant");
+    trio.ask(OTHER, "ETCD.LEASE GRANT 2 60 FROM foreign");
+    let user = trio.user(APP);
+    let bearer = Bearer { user, times_off: 0, basis: Basis::Nothing, token: Some(key) };
+    for (address, change) in [
+        ("login", PassChange::IssueExtensible { key, bearer, ttl_ms }),
+        ("use", PassChange::Extend { key, ttl_ms }),
+        ("logout", PassChange::End(key)),
+        ("late", PassChange::Extend { key, ttl_ms }),
+    ] {
+        let act = Act { address: address.into(), ..Act::of_node("", vec![Change::Pass(change)]) };
+        trio.direct(10, Directive::Admin(&act.encode()));
+    }
+    trio.restore();
+    for replica in &trio.replicas {
+        let may_renew =
+            |it: &&str| replica.reader.etcd().lessee(1, it.as_bytes()) == Some(Lessee::User(user));
+        let all = ["grant", "login", "use", "logout", "late", "foreign"];
+        assert_eq!(Vec::from_iter(all.into_iter().filter(may_renew)), all[..3]);
+        assert_eq!(replica.reader.etcd().lessee(2, b"login"), Some(Lessee::Other));
+    }
+}
+
+#[test]
 fn an_extension_outlasts_a_snapshot_and_revives_no_token() {
     let (mut trio, key, ttl_ms) = (with_users("+@all"), [1; 32], 1000);
     let bearer =
