@@ -654,7 +654,7 @@ fn below_the_floor_nothing_is_read_or_reaches_the_log() {
         let mut desk = Desk::at_version(Limits::DEFAULT, version);
         desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
         for line in ["GET k", "SET k v", "WATCH k", "ACL SETUSER a", "CONFIG SET maxmemory 1mb"] {
-            desk.receive(&format!("{line}\r\n"));
+            desk.receive(format!("{line}\r\n"));
             let reply = desk.replies();
             assert!(reply.starts_with("-LOADING"), "{line} at version {version}: {reply}");
             assert!(desk.finish().is_empty(), "{line} at version {version}");

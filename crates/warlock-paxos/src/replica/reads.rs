@@ -319,8 +319,8 @@ impl Reads {
             // The peer asks the next master by itself.
             Asker::Peer { .. } if !leads => return drop(self.reads.remove(&id)),
             Asker::Peer { request, .. } if !request.needs_quorum => Vec::from([self.node]),
-            _ if is_late => self.membership.voters().to_vec(),
-            _ => {
+            Asker::Host(_) | Asker::Peer { .. } if is_late => self.membership.voters().to_vec(),
+            Asker::Host(_) | Asker::Peer { .. } => {
                 let free = [self.node, master.ballot.node];
                 self.panel.choose((now, self.retry), free, &self.membership)
             }

@@ -15,9 +15,9 @@ use crate::base::limits::{
 use crate::base::{Ballot, LogTime, Slot};
 use crate::membership::{Membership, MembershipRecord};
 use crate::wire::{
-    Ack, Batch, Decision, Declined, HandOver, Holding, InForce, Learn, Learned, Message, P1a, P1b,
-    P2a, P2aView, P2b, P2bView, Polled, Propose, ReadIndexed, ReadLease, Reconfiguration, Release,
-    Remind, Reminded, SnapshotChunk, SnapshotFetch, Standing,
+    Ack, Batch, Decision, Declined, HandOver, Heartbeat, Holding, InForce, Learn, Learned, Message,
+    P1a, P1b, P2a, P2aView, P2b, P2bView, Polled, Propose, ReadIndexed, ReadLease, Reconfiguration,
+    Release, Remind, Reminded, SnapshotChunk, SnapshotFetch, Standing,
 };
 
 /// Newest version of the message encoding that this build speaks.
@@ -153,7 +153,6 @@ fn is_membership(record: &MembershipRecord) -> bool {
 /// refused during decoding, so that no role has to check them.
 pub(crate) fn highest_number(message: &Message) -> u64 {
     let of = highest_of;
-    let time = |time: &Option<LogTime>| time.map_or(0, LogTime::highest_number);
     let of_index = |ReadIndexed { index, applied, .. }: &ReadIndexed| {
         let index = index.as_ref();
         let index = index.map_or(0, |index| of(&index.ballot).max(index.decided.position()));
@@ -183,20 +182,7 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
         Message::Propose(Propose { ballot, .. }) | Message::Declined(Declined { ballot, .. }) => {
             of(ballot)
         }
-        Message::Heartbeat(heartbeat) => {
-            let standing = match &heartbeat.standing {
-                Standing::Master { ballot, barrier } => of(ballot).max(barrier.position()),
-                Standing::Follower { ballot, barrier } => {
-                    of(ballot).max(barrier.map_or(0, Slot::position))
-                }
-                Standing::NoMaster => 0,
-            };
-            let slots = [heartbeat.applied.position(), heartbeat.decided.position()];
-            let time = time(&heartbeat.log_time);
-            let numbers = [heartbeat.view.number(), of(&heartbeat.ballot), standing, time];
-            let held = heartbeat.held.iter().map(|(_, slot)| slot.position());
-            numbers.into_iter().chain(slots).chain(held).fold(0, u64::max)
-        }
+        Message::Heartbeat(heartbeat) => highest_of_heartbeat(heartbeat),
         Message::Ack(Ack { view, promised, held, recorded, .. }) => {
             view.number().max(of(promised)).max(held.max(recorded).position())
         }
@@ -227,6 +213,20 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
             slot.position().max(*offset).max(*total)
         }
     }
+}
+
+fn highest_of_heartbeat(heartbeat: &Heartbeat) -> u64 {
+    let of = highest_of;
+    let standing = match &heartbeat.standing {
+        Standing::Master { ballot, barrier } => of(ballot).max(barrier.position()),
+        Standing::Follower { ballot, barrier } => of(ballot).max(barrier.map_or(0, Slot::position)),
+        Standing::NoMaster => 0,
+    };
+    let slots = [heartbeat.applied.position(), heartbeat.decided.position()];
+    let time = heartbeat.log_time.map_or(0, LogTime::highest_number);
+    let numbers = [heartbeat.view.number(), of(&heartbeat.ballot), standing, time];
+    let held = heartbeat.held.iter().map(|(_, slot)| slot.position());
+    numbers.into_iter().chain(slots).chain(held).fold(0, u64::max)
 }
 
 /// The highest slot that a message claims to be in the log.

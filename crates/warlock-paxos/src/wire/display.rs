@@ -3,7 +3,7 @@
 use core::fmt;
 
 use crate::wire::{
-    Confirmed, Heartbeat, Memory, Message, P1a, P1b, PValue, ReadIndexed, Reconfiguration,
+    Confirmed, Heartbeat, Learned, Memory, Message, P1a, P1b, PValue, ReadIndexed, Reconfiguration,
     Reminded, Standing,
 };
 
@@ -45,12 +45,7 @@ impl fmt::Display for Message {
                 let wait = if m.wait { " when decided" } else { "" };
                 write!(f, "Learn {}{wait}", m.from)
             }
-            Self::Learned(m) => {
-                write!(f, "Learned {}", m.from)?;
-                m.batches.iter().try_for_each(|batch| write!(f, " {batch}"))?;
-                write!(f, " decided {}", m.decided)?;
-                m.snapshot.map_or(Ok(()), |slot| write!(f, " snapshot {slot}"))
-            }
+            Self::Learned(m) => write!(f, "{m}"),
             Self::ReadIndex(m) => write!(f, "ReadIndex #{}", m.id),
             Self::ReadIndexed(m) => write!(f, "{m}"),
             Self::Confirm(m) if m.needs_quorum => write!(f, "Confirm #{} by a quorum", m.ask.id),
@@ -79,6 +74,15 @@ impl fmt::Display for Message {
             Self::Holding(m) => write!(f, "{m}"),
             Self::ReadLease(m) => write!(f, "{m}"),
         }
+    }
+}
+
+impl fmt::Display for Learned {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Learned {}", self.from)?;
+        self.batches.iter().try_for_each(|batch| write!(f, " {batch}"))?;
+        write!(f, " decided {}", self.decided)?;
+        self.snapshot.map_or(Ok(()), |slot| write!(f, " snapshot {slot}"))
     }
 }
 

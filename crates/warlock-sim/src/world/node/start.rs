@@ -123,9 +123,7 @@ impl World {
         starts.enter(now, &membership);
         self.nodes[index].incarnation = identity.incarnation();
         self.nodes[index].trust.lost_power = false;
-        // Half of the machines are virtual, unless all clocks stop.
-        let can_clock_stop =
-            self.profile.stops_clocks || index.is_multiple_of(2) == self.profile.is_first_virtual;
+        let can_clock_stop = self.is_virtual(index);
         let shared = Arc::new(Shared { can_clock_stop, ..Shared::new(reader, status) });
         let limits = client_limits(options.long_command);
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
@@ -138,9 +136,8 @@ impl World {
             roles.acceptor.limit_promise(self.profile.promise_bytes_max);
         }
         let started = replayed(Node::new(node, roles, now), replay, now);
-        let (listed, is_founded) =
-            (self.nodes[index].listed.clone(), recovery.membership.is_some());
-        let founding = Bootstrap::resumed(node, listed, &identity, is_founded);
+        let listed = self.nodes[index].listed.clone();
+        let founding = Bootstrap::resumed(node, listed, &identity, recovery.membership.is_some());
         self.nodes[index].process = Some(Box::new(Process {
             node: started,
             front: Front::new(&shared, node.number(), self.profile.workers, limits, now),
@@ -176,6 +173,11 @@ impl World {
             process.node.wait_for_applying();
         }
         self.connect_all(index);
+    }
+
+    /// Half of the machines are virtual, unless all clocks stop.
+    const fn is_virtual(&self, index: NodeIndex) -> bool {
+        self.profile.stops_clocks || index.is_multiple_of(2) == self.profile.is_first_virtual
     }
 
     fn host_options(

@@ -80,6 +80,7 @@ impl Pipeline {
     }
 
     /// Returns the reason if the item has to be tried again.
+    #[expect(clippy::unwrap_in_result, reason = "`None` means done, and is no failure")]
     fn carry_out(&mut self, item: &Item, turn: &mut Turn) -> Option<Reason> {
         let execution = self.ongoing.execution().expect(EXECUTING);
         match (&item.task, &self.state.tracking) {
@@ -100,6 +101,7 @@ impl Pipeline {
     }
 
     /// Runs a connection command, or begins to. Returns the reason if it has to be tried again.
+    #[expect(clippy::unwrap_in_result, reason = "`None` means done, and is no failure")]
     fn run_queued(&mut self, queued: &Queued, turn: &mut Turn) -> Option<Reason> {
         self.follow_users(turn);
         let glimpse = self.ongoing.execution().expect(EXECUTING).glimpse();
