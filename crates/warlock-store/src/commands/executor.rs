@@ -199,7 +199,8 @@ impl<'s> Step<'s, '_, '_> {
         // Each of many reads in a transaction may be long.
         match is_read && self.scope.budget.is_exhausted() && !mutant!(AnyAmountOfWork) {
             true => self.reply.error(&TOO_MUCH.text(spec.name)),
-            false => self.execute(executor, spec),
+            false if self.scope.state().quotas.is_empty() => self.execute(executor, spec),
+            false => self.execute_within_quotas(executor, spec),
         }
         if is_read {
             if self.is_read_cut() {

@@ -6,6 +6,7 @@
 //! Imports point from the [`executor`] to the [`table`], the commands, their [`step`], and the
 //! errors and helpers in this file. A command reaches the executor only as a [`step::Host`].
 
+mod amplifying;
 mod args;
 pub(crate) mod bits;
 mod blocking;

@@ -122,6 +122,34 @@ fn no_request_takes_a_quota_far_beyond_its_limit() {
     quota(&trio);
 }
 
+#[test]
+fn no_short_command_takes_a_quota_far_beyond_its_limit() {
+    let mut trio = shared();
+    limit(&mut trio, "r:", Some(100_000));
+    let member = text(2_000_000);
+    let sources = [format!("SADD set {member}"), format!("ZADD sorted 1 {member}")];
+    assert_taken(&mut trio, REPORTS, &["SETRANGE large 2000000 x", "SET r:a 1", &sources[0]]);
+    assert_taken(&mut trio, REPORTS, &[&sources[1]]);
+    let token = trio.ask(REPORTS, "LOCK.ACQUIRE lock web PX 9000");
+    let (before, guarded) = (quota(&trio), format!("LOCK.GUARD lock {token} COPY large r:b"));
+    let lines = [
+        "SETRANGE r:a 2000000 x",
+        "SETBIT r:a 16000000 1",
+        "BITFIELD r:a GET u8 0 SET i64 #250000 1",
+        "COPY large r:a REPLACE",
+        "RENAME large r:a",
+        "BITOP NOT r:a large",
+        "SUNIONSTORE r:a set",
+        "ZRANGESTORE r:a sorted 0 -1",
+        "SORT set ALPHA STORE r:a",
+        &guarded,
+    ];
+    assert_no_room(&mut trio, REPORTS, &lines);
+    assert_eq!((trio.ask(REPORTS, "EXISTS large r:a r:b"), quota(&trio)), ("2".into(), before));
+    let fitting = ["COPY large other", "SETBIT large 16000000 1", "SETRANGE r:a 1000000 x"];
+    assert_taken(&mut trio, REPORTS, &fitting);
+}
+
 const FOUR_MEGABYTES: &str =
     "redis.call('setrange','r:x',2e6,'x');redis.call('setrange','r:y',2e6,'x')";
 
