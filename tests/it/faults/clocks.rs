@@ -108,6 +108,34 @@ fn an_outage_that_a_majority_has_measured_counts_against_keys_and_not_against_lo
 }
 
 #[test]
+fn an_outage_counts_against_keys_if_the_nodes_stop_one_after_the_other() {
+    needs!(WallClock::library());
+    for returning in [[1, 2], [1, 3], [2, 3]] {
+        let (mut cluster, clocks) = with_clocks(Cluster::builder());
+        start(&mut cluster);
+        cluster.await_company();
+        let mut client = cluster.node(3).connect();
+        client.ok(&["SET", "lock", "me", "EX", "600"]);
+        client.ok(&acquire("me"));
+        await_time_left(&mut client, 599_000);
+        cluster.node_mut(1).kill();
+        await_time_left(&mut client, 597_000);
+        cluster.node_mut(2).kill();
+        eventually("the last node has no master", || match cluster.node(3).known_master() {
+            Ok(master) => Err(format!("{master:?}")),
+            Err(_) => Ok(()),
+        });
+        cluster.node_mut(3).kill();
+        clocks.iter().for_each(|clock| clock.set(7200));
+        returning.iter().for_each(|id| cluster.node_mut(*id).start());
+        cluster.await_ready();
+        let mut client = cluster.node(returning[0]).connect();
+        assert_eq!(client.text(&["GET", "lock"]), "nil", "{returning:?}");
+        assert_eq!(client.text(&acquire("thief")), "nil", "{returning:?}");
+    }
+}
+
+#[test]
 fn a_lock_lasts_while_a_node_runs_whose_disk_hangs() {
     needs!(Root, "mkfs.ext4", WallClock::library());
     let disk = Disk::new(256 * 1024 * 1024);

@@ -119,7 +119,7 @@ pub struct Run {
     /// The ballot of the master.
     pub master: Ballot,
     /// Counts the runs of one master. The highest bit marks an [unconfirmed](Self::is_unconfirmed)
-    /// run.
+    /// run, and the eight bits below it count the outages of the cluster.
     pub part: u32,
 }
 
@@ -128,6 +128,8 @@ impl Run {
     pub const NONE: Self = Self::of(Ballot::ZERO);
 
     const UNCONFIRMED: u32 = 1 << 31;
+    const ONE_OUTAGE: u32 = 1 << 23;
+    const OUTAGES: u32 = Self::UNCONFIRMED - Self::ONE_OUTAGE;
 
     /// The first run of the master with this ballot.
     #[must_use]
@@ -146,6 +148,17 @@ impl Run {
     #[must_use]
     pub const fn marked(self, is_unconfirmed: bool) -> Self {
         Self { part: self.part | if is_unconfirmed { Self::UNCONFIRMED } else { 0 }, ..self }
+    }
+
+    /// The same first run of a master, which follows `before`, possibly after an outage.
+    pub(crate) const fn following(self, before: Self, has_outage: bool) -> Self {
+        let outages = (before.part & Self::OUTAGES) + if has_outage { Self::ONE_OUTAGE } else { 0 };
+        Self { part: outages & Self::OUTAGES, ..self }
+    }
+
+    /// Whether no outage of the cluster lies between the two runs.
+    pub(crate) const fn is_continuous_with(self, other: Self) -> bool {
+        (self.part ^ other.part) & Self::OUTAGES == 0
     }
 
     /// Whether it is unconfirmed, and a log that ends in the run `logged` does not show that yet.

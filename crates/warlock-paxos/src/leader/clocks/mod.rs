@@ -19,8 +19,9 @@
 //!
 //! An offset older than the end of the log misses the periods in which log time fell behind, and
 //! the clock may have been set since. Log time is therefore divided into *runs*, and only
-//! the offsets of the last one measure downtime. This also keeps a node that ran on in a
-//! partition from reporting an outdated time.
+//! the offsets of the last one confirm an outage. This also keeps a node that ran on in a
+//! partition from reporting an outdated time. If nodes stop one after the other, few have the last
+//! run. Older offsets then complete the majority, unless another outage lies in between.
 //!
 //! Each master starts a run, and another when it loses a voter or a voter cannot store its offset.
 //! Its ballot and a counter identify the run. Stored offsets, batches and snapshots carry theirs.
@@ -136,12 +137,17 @@ impl Clocks {
         let (own, stopped) = (Run::of(ballot), self.log.applied());
         match self.log.run() {
             Some(run) if run >= own => return false,
-            Some(run) => self.log.begin_run(own.marked(run.is_unconfirmed_since(stopped.run()))),
+            Some(run) => {
+                let own = own.following(run, false);
+                self.log.begin_run(own.marked(run.is_unconfirmed_since(stopped.run())));
+            }
             None if !self.walls.are_known(membership) => return false,
             None => {
                 let date = self.walls.agreed(now, membership, stopped.date_micros());
-                let estimate = self.walls.log_time(now, membership, stopped.run());
+                let estimate = self.walls.log_time(now, membership, stopped);
                 let estimate = estimate.filter(|it| it.is_confirmed || self.counts_unconfirmed);
+                let last = self.walls.last_run(now, membership, stopped.run());
+                let own = own.following(last, self.counts_unconfirmed);
                 let own = own.marked(estimate.is_some_and(|it| !it.is_confirmed));
                 let started = self.log.start(now, own, date, estimate.map(|it| it.micros));
                 assert!(

@@ -69,26 +69,38 @@ impl WallClocks {
         reached.map_or(date, |(_, at)| date.max(*at))
     }
 
-    /// The lowest log time that any voter's wall clock implies, if it is known for a quorum. `run`
-    /// is that of the newest batch.
+    /// The newest run that a voter has recorded, or else `logged`.
+    pub(super) fn last_run(&self, now: Instant, membership: &Membership, logged: Run) -> Run {
+        self.readings(now, membership).map(LogTime::run).fold(logged, Run::max)
+    }
+
+    /// The lowest log time that any voter's wall clock implies, if it is known for a quorum.
+    /// `logged` is the time of the newest batch.
     ///
     /// Each wall clock counts from its own reading in the last run, because it may have been wrong
-    /// and corrected since. A voter that missed that run does not count: it would charge an earlier
-    /// outage to keys that were written after it.
+    /// and corrected since. Voters that stopped earlier complete the quorum, unless they missed
+    /// another outage: they would charge it to keys that were written after it.
     pub(super) fn log_time(
         &self,
         now: Instant,
         membership: &Membership,
-        run: Run,
+        logged: LogTime,
     ) -> Option<Estimate> {
-        let last = self.readings(now, membership).map(LogTime::run).fold(run, Run::max);
+        let last = self.last_run(now, membership, logged.run());
         let has_seen = |shown: &LogTime| shown.run() == last || mutant!(OutagesCountTwice);
         let readings = self.readings(now, membership).filter(has_seen);
-        let log_times: Vec<u64> = readings.map(LogTime::micros).collect();
+        let mut log_times: Vec<u64> = readings.map(LogTime::micros).collect();
+        let has_all = log_times.len() == membership.voters().len() || mutant!(QuorumConfirmsOutage);
+        if log_times.len() < membership.quorum() {
+            let is_earlier = |it: &LogTime| !has_seen(it) && it.run().is_continuous_with(last);
+            // The log clock may have fallen behind since, and the date shows by how much.
+            let by_date = |it: LogTime| it.date_micros().saturating_sub(logged.date_micros());
+            let earlier = self.readings(now, membership).filter(is_earlier);
+            log_times.extend(earlier.map(|it| it.micros().min(logged.micros() + by_date(it))));
+        }
         let is_known = log_times.len() >= membership.quorum() || mutant!(OneClockKnowsTime);
         let micros = log_times.iter().copied().min().filter(|_| is_known)?;
-        let has_all = log_times.len() == membership.voters().len() || mutant!(QuorumConfirmsOutage);
-        Some(Estimate { micros, is_confirmed: has_all && !last.is_unconfirmed_since(run) })
+        Some(Estimate { micros, is_confirmed: has_all && !last.is_unconfirmed_since(logged.run()) })
     }
 
     /// The readings of the voters whose clocks have been set.
@@ -139,14 +151,18 @@ mod tests {
     fn an_outage_lasts_as_long_as_the_slowest_clock_of_a_majority_says() {
         let later = Run::of(Ballot { view: View::new(1), round: 2, node: NodeId::new(1) });
         let (first, marked) = (Run::NONE, later.marked(true));
+        let restarted = later.following(first, true);
         for (logged, shown, expected) in [
             (first, &[(20, first)][..], None),
             (first, &[(20, first), (YEAR, first)], Some((20, false))),
             (first, &[(20, first), (30, first), (10, first)], Some((10, true))),
-            // A voter that has missed the last run knows only the sum of several outages.
+            // Voters that stopped earlier count only if they are needed, and no more than the date.
             (later, &[(20, later), (30, later), (10, first)], Some((20, false))),
-            (first, &[(20, later), (30, first), (10, first)], None),
-            (later, &[(20, first), (30, first), (10, first)], None),
+            (first, &[(20, later), (30, first), (10, first)], Some((10, false))),
+            (later, &[(YEAR, later), (YEAR, first)], Some((40, false))),
+            // A voter that has missed an outage knows only the sum of both.
+            (first, &[(20, restarted), (30, first), (10, first)], None),
+            (restarted, &[(20, first), (30, first), (10, first)], None),
             // These readings include an outage that no batch has given back to the locks.
             (first, &[(20, marked); 3], Some((20, false))),
             (marked, &[(20, marked); 3], Some((20, true))),
@@ -157,6 +173,7 @@ mod tests {
                 clocks.note(NOW, NodeId::new(node), shown);
             }
             let membership = Membership::new(View::new(1), (1..=3).map(NodeId::new));
+            let logged = LogTime::from_micros(0).dated(TRUTH - 40).in_run(logged);
             let found = clocks.log_time(NOW, &membership, logged);
             assert_eq!(found.map(|it| (it.micros, it.is_confirmed)), expected, "{shown:?}");
         }
