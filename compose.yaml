@@ -13,6 +13,8 @@ x-container: &container
 x-node: &node
   <<: *container
   network_mode: service:warlock
+  # warlock-admin import and export need temporary files.
+  tmpfs: ["/tmp:mode=1777"]
   depends_on:
     warlock: { condition: service_started, restart: true }
   command:

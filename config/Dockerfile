@@ -25,13 +25,11 @@ RUN groupadd --gid 10001 warlock \
     && install --directory --owner=warlock --group=warlock --mode=750 /var/lib/warlock \
     && apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-        systemd-standalone-sysusers /warlock_*.deb \
+        ca-certificates systemd-standalone-sysusers /warlock_*.deb \
     && rm -r /warlock_*.deb /var/lib/apt/lists/*
 USER 10001:10001
 VOLUME /var/lib/warlock
 EXPOSE 6379 7379 9379
-# A new cluster serves other machines, including the container's host, only after a login.
-ENV WARLOCK_SECURITY_PROTECTED=on
 ENTRYPOINT ["warlockd"]
 # Without arguments: a single node, for development.
 CMD ["--data_dir=/var/lib/warlock/data", "--client.listen=0.0.0.0:6379", "--http.listen=0.0.0.0:9379"]

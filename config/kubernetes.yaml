@@ -13,6 +13,53 @@ spec:
   selector:
     matchLabels: { app: warlock }
 ---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: warlock-setup
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+---
+# The Job records the founding here. While the record exists, the pods found no other cluster.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: warlock-founders
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: warlock-setup
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+rules:
+  - { apiGroups: [""], resources: [configmaps], resourceNames: [warlock-founders], verbs: [get, update] }
+  - { apiGroups: [apps], resources: [statefulsets], resourceNames: [warlock], verbs: [get] }
+  - { apiGroups: [""], resources: [pods], verbs: [list] }
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: ["warlock-0","warlock-1","warlock-2","warlock-3","warlock-4","warlock-5","warlock-6"]
+    verbs: [delete]
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    resourceNames: ["warlock-0","warlock-1","warlock-2","warlock-3","warlock-4","warlock-5","warlock-6"]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: warlock-setup
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: warlock-setup }
+subjects: [{ kind: ServiceAccount, name: warlock-setup }]
+---
 # A DNS name for each node, even before it is ready: the cluster bootstraps only when all initial
 # members have reached each other.
 apiVersion: v1
@@ -55,6 +102,8 @@ spec:
   replicas: 3
   # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
+  # With that policy, a rolling update would go on while a pod is down. The Job replaces the pods.
+  updateStrategy: {"rollingUpdate":null,"type":"OnDelete"}
   selector:
     matchLabels: { app: warlock }
   template:
@@ -93,23 +142,24 @@ spec:
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-          # Pod addresses change, pod names do not. warlock-0 is node 1. The list of initial members
-          # is only used to bootstrap the cluster; further nodes join. Peers share a namespace and
-          # use short names. Clients may run in any namespace and are given the full name.
-          # A new cluster is protected: clients outside its pods must log in.
+            - { name: WARLOCK_CLUSTER_FOUNDERS_FILE, value: /etc/warlock/founders/founders }
+          # Pod addresses change, pod names do not. warlock-0 is node 1. A pod with an empty volume
+          # waits until the Job lists it as a founder, or until it is told to join. Peers share a
+          # namespace and use short names. Clients may run in any namespace and get the full name.
           command:
             - sh
             - -c
             - >-
               exec warlockd
               --node_id $((${HOSTNAME##*-} + 1))
-              --cluster.initial_members 1=warlock-0.warlock-nodes:7379,2=warlock-1.warlock-nodes:7379,3=warlock-2.warlock-nodes:7379
+              --cluster.start join
+              --cluster.token_file /var/lib/warlock/token
+              --peer.advertise $HOSTNAME.warlock-nodes:7379
               --client.listen '[::]:6379'
               --client.advertise $HOSTNAME.warlock-nodes.$NAMESPACE.svc.cluster.local:6379
               --peer.listen '[::]:7379'
               --http.listen '[::]:9379'
               --tls.names warlock,warlock.$NAMESPACE,warlock.$NAMESPACE.svc,warlock.$NAMESPACE.svc.cluster.local
-              --security.protected on
               --data_dir /var/lib/warlock/data
           ports:
             - { name: clients, containerPort: 6379 }
@@ -130,9 +180,11 @@ spec:
             periodSeconds: 10
           volumeMounts:
             - { name: data, mountPath: /var/lib/warlock }
+            - { name: founders, mountPath: /etc/warlock/founders }
             # warlock-admin import buffers what its source sends here.
             - { name: tmp, mountPath: /tmp }
       volumes:
+        - { name: founders, configMap: { name: warlock-founders } }
         - { name: tmp, emptyDir: {} }
   # Kubernetes does not let these change, so they have none of the common labels.
   volumeClaimTemplates:
@@ -142,3 +194,46 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 20Gi }
+---
+# Founds the cluster once, and replaces outdated pods. It ends when all pods are ready. It cannot be
+# a hook, because that would run only after helm --wait has waited for them.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # The pod of a Job cannot change, and each change of the nodes needs another run.
+  name: warlock-setup-b5c15edb
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+spec:
+  # The next apply then runs it again.
+  ttlSecondsAfterFinished: 60
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/instance: warlock
+        app.kubernetes.io/name: warlock
+    spec:
+      restartPolicy: OnFailure
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: warlock-setup
+      containers:
+        - name: setup
+          command: [warlock-admin, kubernetes, warlock]
+          image: warlock:0.6.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          # A namespace with a quota admits no pod without these.
+          resources: { requests: { cpu: 10m, memory: 32Mi }, limits: { cpu: 500m, memory: 128Mi } }

@@ -68,8 +68,8 @@ def containers_are_confined() -> None:
     bindings = [hosts for it in settings for hosts in it["PortBindings"].values()]
     published = [(it["HostIp"], int(it["HostPort"])) for hosts in bindings for it in hosts or []]
     assert sorted(published) == [("127.0.0.1", port) for port in PORTS.values()], published
-    variables = shell("podman image inspect --format '{{.Config.Env}}' warlock:source")
-    assert "WARLOCK_SECURITY_PROTECTED=on" in variables, variables
+    assert all("/tmp" in inspect(node)["HostConfig"]["Tmpfs"] for node in PORTS)
+    assert compose("exec n1 ls /etc/ssl/certs/ca-certificates.crt")
 
 
 def the_first_session_is_true() -> None:

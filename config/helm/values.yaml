@@ -14,10 +14,8 @@ commonLabels: {}
 commonAnnotations: {}
 clusterDomain: cluster.local
 
-# The number of pods. Set join to true before you change it in a running cluster.
+# The number of pods. One that is added to a running cluster waits until you let it join.
 size: 3
-# Whether a pod with an empty volume waits to be joined, instead of founding a cluster.
-join: false
 
 storage:
   size: 20Gi
@@ -96,7 +94,7 @@ backup:
   podLabels: {}
   podAnnotations: {}
 
-# For all pods, including those of the backups.
+# For all pods, including those of the Jobs.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -107,7 +105,7 @@ serviceAccount:
   # Empty for the namespace's default account or, with create, for the name of the objects.
   name: ""
   annotations: {}
-# Warlock does not use the API of Kubernetes. false keeps the token out of the pods.
+# false keeps the token out of the pods. Only the Job NAME-setup uses one, of its own account.
 automountServiceAccountToken: true
 # Each key replaces that key of the default, and "" removes it. The default is runAsUser,
 # runAsGroup and fsGroup 10001, runAsNonRoot, and the seccompProfile RuntimeDefault.
@@ -138,7 +136,8 @@ initContainers: []
 extraContainers: []
 
 statefulSetAnnotations: {}
-# Such as {type: OnDelete}. The default is a rolling update.
+# By default the Job NAME-setup replaces outdated pods, while the cluster can spare them. With
+# {type: OnDelete} you do that yourself. {type: RollingUpdate} goes on while a pod is down.
 updateStrategy: {}
 podDisruptionBudget:
   # Lets Kubernetes evict only one node at a time.

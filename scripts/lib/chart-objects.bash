@@ -7,7 +7,7 @@ object() { helm template warlock config/helm --show-only "templates/$1.yaml" "${
 check_pods() {
     local template pod needed values=backup.enabled=true,podSecurityContext.fsGroup=7
     values+=',imagePullSecrets={registry},nodeSelector.pool=1,tolerations[0].operator=Exists'
-    for template in statefulset backup backup-binding; do
+    for template in statefulset setup backup backup-binding; do
         pod=$(object $template --set "$values" | tr --squeeze-repeats ' \n' ' ')
         for needed in 'runAsNonRoot: true' 'seccompProfile: type: RuntimeDefault' 'drop: - ALL' \
             'allowPrivilegeEscalation: false' 'fsGroup: 7' 'name: registry' 'pool: "1"' Exists; do

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Checks the Helm chart against a real kube-apiserver. No pod runs.
+# Checks the Helm chart against a real kube-apiserver.
 
 # Runs in a network namespace of its own, whose processes end with it.
 start_server() { # directory for the state
@@ -9,7 +9,8 @@ start_server() { # directory for the state
     etcd --data-dir "$1/etcd" >"$1/etcd.log" 2>&1 &
     kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir "$1" --bind-address 127.0.0.1 \
         --advertise-address 192.0.2.1 --service-cluster-ip-range 10.0.0.0/24 \
-        --token-auth-file "$1/tokens" --service-account-issuer https://kubernetes.invalid \
+        --authorization-mode RBAC --token-auth-file "$1/tokens" \
+        --service-account-issuer https://kubernetes.invalid \
         --service-account-key-file "$1/key" --service-account-signing-key-file "$1/key" \
         >"$1/server.log" 2>&1 &
     export KUBECONFIG=$1/config KUBECACHEDIR=$1/cache

@@ -22,7 +22,7 @@ prepare() { # directory of the programs
     ip link set "$BRIDGE" up
     # The user of the pods may not see where the project is.
     install -D --mode=755 --target-directory="$place/bin" "$1"/{warlockd,warlock-admin}
-    install --directory "$place"/secrets/{security,backup}
+    install --directory "$place"/secrets/{security,backup,founders}
     # The Service leads to the second pod.
     printf '127.0.0.1 localhost\n%s warlock warlock.locks.svc\n' "$NETWORK.11" >"$place/hosts"
     for pod in 0 1 2 3; do
@@ -36,6 +36,7 @@ prepare() { # directory of the programs
 
 # Gives all pods empty volumes and their first addresses.
 renew_pods() {
+    rm --force "$place/secrets/founders/founders"
     for pod in 0 1 2 3; do
         rm --recursive --force "$place/volume-$pod"
         install --directory --owner=10001 --group=10001 "$place/volume-$pod"
@@ -78,6 +79,7 @@ become() {
         mount --types tmpfs --read-only pods /tmp
         for path in $4; do mount --types tmpfs pods "$path"; done
         export HOSTNAME="warlock-$2" NAMESPACE=locks PATH="/mnt:$PATH" TMPDIR=
+        export WARLOCK_CLUSTER_FOUNDERS_FILE=/etc/warlock/founders/founders
         cd /
         exec setpriv --reuid 10001 --regid 10001 --clear-groups sh -ec "$3"
     ' pod "$place" "$1" "$2" "$scratch"
@@ -96,10 +98,18 @@ stop() { # pod
 # Runs a shell command in a pod, as kubectl exec does.
 inside() { (become "$1" "$2"); }
 
-await_ready() { # pods
+await_page() { # path, pods
     local pod
-    for pod in "$@"; do
+    for pod in "${@:2}"; do
         inside "$pod" "curl --silent --fail --noproxy '*' --retry 90 --retry-delay 1 \
-            --retry-all-errors --output /dev/null http://127.0.0.1:9379$probe"
+            --retry-all-errors http://127.0.0.1:9379$1"
     done
+}
+
+await_ready() { await_page "$probe" "$@" >/dev/null; } # pods
+
+# Writes the record, as the Job does. scripts/stages/chart --server runs the Job itself.
+found() { # pods
+    await_page /founder "$@" >"$place/founders"
+    mv "$place/founders" "$place/secrets/founders/"
 }

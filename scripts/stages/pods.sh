@@ -21,6 +21,7 @@ echo "pods: founding"
 apply <config/kubernetes.yaml
 renew_pods
 for pod in 0 1 2; do start "$pod"; done
+found 0 1 2
 await_ready 0 1 2
 echo "pods: a client is denied until it has a user"
 status=0
@@ -55,6 +56,7 @@ renew_pods
 head --bytes 32 /dev/urandom | base64 >"$place/secrets/security/token"
 echo 'user admin on >swordfish ~* &* +@all' >"$place/secrets/security/users.acl"
 for pod in 0 1 2; do start "$pod"; done
+found 0 1 2
 await_ready 0 1 2
 until [[ -s $place/volume-0/data/ca.pem ]]; do sleep 0.1; done
 install --mode=644 "$place/volume-0/data/ca.pem" "$place/secrets"
@@ -63,7 +65,7 @@ printf 'user = admin\npassword = swordfish\n[ca]\n%s\n' "$(cat "$place/secrets/c
 inside 3 "curl --silent --show-error --fail --noproxy '*' --cacert /etc/warlock/ca.pem \
     --user admin:swordfish --request PUT --data holder https://warlock:8379/v1/keys/lock"
 echo "pods: a fourth pod joins"
-apply < <(scripts/stages/chart --render --set "$values,join=true,size=4")
+apply < <(scripts/stages/chart --render --set "$values,size=4")
 for pod in 2 1 0; do stop "$pod" && start "$pod" && await_ready "$pod"; done
 start 3
 admin --addr warlock token create ">$VOLUME/token"

@@ -4,6 +4,7 @@
 
 mod apps;
 mod certificates;
+mod edits;
 mod openness;
 mod operators;
 mod routes;

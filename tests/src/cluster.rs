@@ -169,6 +169,10 @@ impl Builder {
         let name = self.name.unwrap_or_else(|| format!("test-{}-{base}", process::id()));
         for node in &nodes {
             let mut more = self.settings.clone();
+            // The test is on another machine than the nodes.
+            if self.namespaces && !more.contains("security.protected") {
+                more += "security.protected = \"off\"\n";
+            }
             if self.has_gateway {
                 more += &format!("gateway.listen = \"{}\"\n", node.gateway_address());
             }

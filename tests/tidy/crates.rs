@@ -93,7 +93,7 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
     ("warlock-etcd", &["axum", "warlock-gateway"], "the two APIs compile in parallel"),
     (
         "warlock-admin",
-        &["warlock-runtime", "warlock-settings"],
+        &["warlock-runtime"],
         "whatever an operator does to a cluster is public protocol",
     ),
     ("warlock-admin", &["axum", "hyper", "warlock-etcd"], "it is only a client of etcd's API"),

@@ -4,18 +4,10 @@
 {{- $domain := .Values.clusterDomain -}}
 {{- $service := printf "%s.$NAMESPACE" $name -}}
 {{- $services := printf "%s,%s,%s.svc,%s.svc.%s" $name $service $service $service $domain -}}
-{{- $members := list -}}
-{{- range until (int .Values.size) -}}
-{{- $members = append $members (printf "%d=%s-%d.%s-nodes:7379" (add1 .) $name . $name) -}}
-{{- end -}}
 --node_id $((${HOSTNAME##*-} + 1))
-{{- if .Values.join }}
 --cluster.start join
 --cluster.token_file /var/lib/warlock/token
 --peer.advertise $HOSTNAME.{{ $name }}-nodes:7379
-{{- else }}
---cluster.initial_members {{ join "," $members }}
-{{- end }}
 --client.listen '[::]:6379'
 --client.advertise $HOSTNAME.{{ $name }}-nodes.$NAMESPACE.svc.{{ $domain }}:6379
 --peer.listen '[::]:7379'
@@ -23,7 +15,6 @@
 {{- if not .Values.tls.secretName }}
 --tls.names {{ $services }}{{ range .Values.tls.names }},{{ squote . }}{{ end }}
 {{- end }}
---security.protected on
 --data_dir /var/lib/warlock/data
 {{- if ne .Values.backend.kind "memory" }}
 --backend.kind {{ .Values.backend.kind }}
@@ -31,8 +22,7 @@
 {{- with .Values.backend.memoryMax }}
 --backend.memory_max {{ squote . }}
 {{- end }}
-{{- if and .Values.security.secretName (not .Values.join) }}
---cluster.token_file /etc/warlock/security/token
+{{- if .Values.security.secretName }}
 --security.users_file /etc/warlock/security/users.acl
 {{- end }}
 {{- if .Values.tls.secretName }}

@@ -16,9 +16,8 @@ spec:
   replicas: {{ .Values.size }}
   # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
-  {{- with .Values.updateStrategy }}
-  updateStrategy: {{ toJson . }}
-  {{- end }}
+  # With that policy, a rolling update would go on while a pod is down. The Job replaces the pods.
+  updateStrategy: {{ .Values.updateStrategy | default (dict "type" "OnDelete" "rollingUpdate" nil) | toJson }}
   selector:
     matchLabels: { app: {{ $name }} }
   template:
@@ -37,20 +36,24 @@ spec:
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - { name: WARLOCK_CLUSTER_FOUNDERS_FILE, value: /etc/warlock/founders/founders }
             {{- range .Values.extraEnv }}
             - {{ merge (include "warlock.strings" (list (pick . "value")) | fromYaml) . | toJson }}
             {{- end }}
           {{- with .Values.extraEnvFrom }}
           envFrom: {{ toJson . }}
           {{- end }}
-          # Pod addresses change, pod names do not. warlock-0 is node 1. The list of initial members
-          # is only used to bootstrap the cluster; further nodes join. Peers share a namespace and
-          # use short names. Clients may run in any namespace and are given the full name.
-          # A new cluster is protected: clients outside its pods must log in.
+          # Pod addresses change, pod names do not. warlock-0 is node 1. A pod with an empty volume
+          # waits until the Job lists it as a founder, or until it is told to join. Peers share a
+          # namespace and use short names. Clients may run in any namespace and get the full name.
           command:
             - sh
             - -c
             - >-
+              {{- if .Values.security.secretName }}
+              test -s /var/lib/warlock/token ||
+              install -m 600 /etc/warlock/security/token /var/lib/warlock/token;
+              {{- end }}
               exec warlockd
               {{- include "warlock.flags" . | nindent 14 }}
           ports:
@@ -75,6 +78,7 @@ spec:
             {{- include "warlock.override" (list (dict "periodSeconds" 10 "failureThreshold" 6) .Values.livenessProbe) | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/warlock }
+            - { name: founders, mountPath: /etc/warlock/founders }
             # warlock-admin import buffers what its source sends here.
             - { name: tmp, mountPath: /tmp }
             {{- range $secrets }}
@@ -87,6 +91,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
+        - { name: founders, configMap: { name: {{ $name }}-founders } }
         - { name: tmp, emptyDir: {} }
         {{- range $secrets }}
         - name: {{ . }}

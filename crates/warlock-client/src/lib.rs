@@ -129,8 +129,8 @@ pub mod internal {
     pub use crate::app::{App, AppError, Existing};
     pub use crate::login::Login;
     pub use crate::login::address::{Address, is_socket_path};
-    pub use crate::login::records;
     pub use crate::login::tls::{AUTHORITY_NAME, BUILT_IN_ALPN, Tls};
+    pub use crate::login::{pem, records};
     pub use crate::names::connect;
 }
 

@@ -1,7 +1,8 @@
 //! Connects to a host name, for clients, nodes and tools.
 //!
 //! The look-up does not count towards the time for a connection, and the addresses are tried side
-//! by side. While the name servers are slow or down, a name keeps its last addresses.
+//! by side. A name keeps its last addresses while look-ups are slow or fail, because the error does
+//! not tell a name that is gone from name servers that are down.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -72,14 +73,7 @@ fn begin(
     let (error, receiver) = watch::channel(None);
     thread::Builder::new().name("look-up".to_owned()).spawn(move || match resolve(&name) {
         Ok(found) => names().entry(name).or_default().addresses = found,
-        Err(failure) => {
-            // Only the text tells silent name servers from a name that is gone.
-            let text = failure.to_string();
-            if !["Temporary", "Try again"].iter().any(|it| text.contains(it)) {
-                names().remove(&name);
-            }
-            error.send_replace(Some(text));
-        }
+        Err(failure) => _ = error.send_replace(Some(failure.to_string())),
     })?;
     Ok(receiver)
 }
@@ -197,6 +191,6 @@ mod tests {
         let mut look_up = names()[name].look_up.clone().unwrap();
         look_up.wait_for(|_| false).await.unwrap_err();
         _ = addresses(name, |_| Err(io::Error::other("Name or service not known"))).await;
-        assert!(addresses(name, fails).await.is_err());
+        assert_eq!(addresses(name, fails).await.unwrap(), [NEW.into()]);
     }
 }

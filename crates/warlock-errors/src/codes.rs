@@ -237,6 +237,19 @@ catalogue! {
         NotAdmitted = "not-admitted" => "Check that the node's volume is mounted. Then follow the \
             advice in the message."
             see "operating/troubleshooting.md#starting-a-cluster",
+        /// The node waits to found or join a cluster, and serves only its own machine until then.
+        NoClusterYet = "no-cluster-yet" => "Run `warlock-admin` on the machine of the node.",
+        /// A node's request to join has no join token, or one that is not valid.
+        TokenRefused = "token-refused" => "Give the node a new token from `warlock-admin token \
+            create`." see "operating/by-hand.md#join-tokens",
+        /// The only voter is not at its recorded address, and serves no applications.
+        Misplaced = "misplaced" => "Run `sudo warlock-admin readdress` on its machine."
+            see "operating/membership.md#change-a-nodes-address",
+        /// The only voter is a copy of a node that still runs, and serves no applications.
+        CopiedNode = "copied-node" => "Stop one of them, or let the copy join as a new member.",
+        /// The cluster is more open than the node's settings say, or cannot take an edit of them.
+        SettingsConflict = "settings-conflict" => "Change the setting that the message names."
+            see "operating/security.md#edit-a-setting",
         /// The node should join a cluster, but its data directory holds a one-node cluster from an
         /// earlier start.
         OwnCluster = "own-cluster" => "To join, move the directory aside and restart. To keep its \

@@ -6,7 +6,7 @@ catalogue! {
     "Exit status of warlockd" {
         /// The node failed.
         Failed = 1 => "Read the reason on standard error.",
-        /// The command line or the settings are invalid.
+        /// The command line or the settings are invalid, or do not fit the cluster.
         Usage = 2 => "Correct them. `warlockd check-config FILE` explains a settings file.",
         /// The node was removed from its cluster or is too old for it, or its engine keeps failing.
         Permanent = 3 => "Restarting does not help. Upgrade the node, add it as a new node, or \

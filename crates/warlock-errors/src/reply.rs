@@ -11,6 +11,15 @@ const PHRASES: &[(&str, ErrorCode)] = &[
     ("a newer feature version", ErrorCode::FeatureNotEnabled),
 ];
 
+/// What nodes of 0.5.0 say in place of the codes of these states.
+const RELEASED_STATES: &[(&str, ErrorCode)] = &[
+    ("closed until it has founded or joined", ErrorCode::NoClusterYet),
+    ("`warlock-admin token create`", ErrorCode::TokenRefused),
+    ("this node serves no applications, because it is the only voter", ErrorCode::Misplaced),
+    ("it is a copy of a node that still runs", ErrorCode::CopiedNode),
+    ("was removed from the cluster", ErrorCode::NodeRemoved),
+];
+
 /// Splits an error reply into its prefix, its message and the code in brackets that ends the
 /// refusal of an operator command: `REFUSED n9 is no member [not-a-member]`.
 #[must_use]
@@ -30,6 +39,14 @@ impl ErrorCode {
     #[must_use]
     pub fn parse(code: &str) -> Option<Self> {
         Self::ALL.iter().find(|(_, entry)| entry.code == code).map(|(error, _)| *error)
+    }
+
+    /// Whether a node reports this state in a message, which may be part of a longer one.
+    #[must_use]
+    pub fn is_reported_in(self, message: &str) -> bool {
+        let mut codes = message.split('[').skip(1).filter_map(|it| Some(it.split_once(']')?.0));
+        codes.any(|code| code == self.code())
+            || RELEASED_STATES.iter().any(|(text, it)| *it == self && message.contains(text))
     }
 
     /// The most specific code of an error reply, given without its `-`. A code of a later version
@@ -53,16 +70,11 @@ impl ErrorCode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the texts say it")]
 pub enum Phrase {
-    AboutToken,
-    ClosedUntilJoined,
     DeniedInScript,
     GivesWay,
-    IsCopy,
-    Misplaced,
     NoCluster,
     ProtectedMode,
     RedisRefuses,
-    Removed,
     SecretReplaced,
     SyntaxError,
     TlsRequired,
@@ -77,16 +89,11 @@ impl Phrase {
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self {
-            Self::AboutToken => "token",
-            Self::ClosedUntilJoined => "closed until it has founded or joined",
             Self::DeniedInScript => texts::DENIED_IN_SCRIPT,
             Self::GivesWay => "this node gives way",
-            Self::IsCopy => "it is a copy of a node that still runs",
-            Self::Misplaced => "this node serves no applications",
             Self::NoCluster => "this node belongs to no cluster yet",
             Self::ProtectedMode => "protected mode",
             Self::RedisRefuses => texts::REDIS_REFUSES,
-            Self::Removed => "was removed from the cluster",
             Self::SecretReplaced => "the cluster's secret was replaced",
             Self::SyntaxError => "ERR syntax error",
             Self::TlsRequired => "TLS is required",
@@ -107,13 +114,8 @@ impl Phrase {
             Self::DeniedInScript | Self::RedisRefuses | Self::TlsRequired => {
                 message.starts_with(self.text())
             }
-            Self::AboutToken
-            | Self::ClosedUntilJoined
-            | Self::IsCopy
-            | Self::Misplaced
-            | Self::NoCluster
+            Self::NoCluster
             | Self::ProtectedMode
-            | Self::Removed
             | Self::SecretReplaced
             | Self::SyntaxError
             | Self::TooManyClients
@@ -126,7 +128,14 @@ impl Phrase {
 
 #[cfg(test)]
 mod tests {
-    use super::Phrase;
+    use super::{ErrorCode, Phrase};
+
+    #[test]
+    fn a_state_is_known_by_its_code_in_any_words() {
+        assert!(ErrorCode::Misplaced.is_reported_in("n1: LOADING elsewhere [misplaced]; n2: down"));
+        assert!(!ErrorCode::Misplaced.is_reported_in("misplaced] at [::1]:1 [copied-node]"));
+        assert!(ErrorCode::NodeRemoved.is_reported_in("this node was removed from the cluster"));
+    }
 
     #[test]
     fn a_phrase_counts_only_where_releases_put_it() {

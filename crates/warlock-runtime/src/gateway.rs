@@ -219,7 +219,7 @@ impl Node for Host {
                 false => Some(address.to_string()),
             }
         });
-        let is_reached = |address: &String| peer.is_local() || !is_own_machine(address);
+        let is_reached = |address: &String| peer.is_local || !is_own_machine(address);
         (addresses.filter(is_reached).collect(), up().all(|node| known.contains_key(&node.id)))
     }
 }

@@ -16,6 +16,14 @@ const PORT: &str = "must have a port from 1 to 65535";
 /// Finds the IP addresses of a host name.
 pub type Resolver = fn(&str) -> io::Result<Vec<IpAddr>>;
 
+/// The [`Resolver`] of the system.
+///
+/// # Errors
+/// If the name has no address.
+pub fn look_up(host: &str) -> io::Result<Vec<IpAddr>> {
+    Ok(std::net::ToSocketAddrs::to_socket_addrs(&(host, 0))?.map(|it| it.ip()).collect())
+}
+
 /// Whom a port serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {

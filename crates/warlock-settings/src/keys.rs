@@ -210,19 +210,25 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "cluster.eviction",
-        comment: "The maxmemory-policy of a new cluster. Later, CONFIG SET changes it.",
+        comment: "The maxmemory-policy of the cluster. An edit here acts like CONFIG SET.",
         kind: Kind::Preset("maxmemory-policy"),
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "cluster.keyspace_events",
-        comment: "The notify-keyspace-events of a new cluster. Later, CONFIG SET changes it.",
+        comment: "The notify-keyspace-events of the cluster. An edit here acts like CONFIG SET.",
         kind: Kind::Preset("notify-keyspace-events"),
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "cluster.token_file",
         comment: "File with a join token, or with 32 random bytes that all founders share.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "cluster.founders_file",
+        comment: "A node that waits to join founds a cluster once this file lists its directory.",
         kind: Kind::File,
         standard: Standard::Default("\"\""),
     },
@@ -437,21 +443,19 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "security.protected",
-        comment: "on: a new cluster serves other machines only after a login. Read only at \
-                  founding.",
+        comment: "on: other machines need a login, and their nodes a join token.",
         kind: Kind::Choice(&["on", "off"]),
-        standard: Standard::Default("\"off\""),
+        standard: Standard::Default("\"on\""),
     },
     Key {
         path: "security.password",
-        comment: "Password of the user default, or sha256: and its hash. Set if the cluster has \
-                  none.",
+        comment: "Password of the user default, or sha256: and its hash.",
         kind: Kind::Password,
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "security.users_file",
-        comment: "Redis ACL file with users. Read when a cluster is founded, and by ACL LOAD.",
+        comment: "Redis ACL file with users. Edited lines take effect at a start or reload.",
         kind: Kind::File,
         standard: Standard::Default("\"\""),
     },

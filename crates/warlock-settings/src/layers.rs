@@ -108,6 +108,14 @@ impl Layers {
         }
     }
 
+    /// The settings without the values that are invalid, and without any check of how they fit
+    /// together. `None` if they name no node.
+    #[must_use]
+    pub fn usable_settings(&self) -> Option<Settings> {
+        let Reading { values, warnings, .. } = self.read();
+        values.has("node_id").then(|| Settings::from_values(&values, warnings))
+    }
+
     /// Whether a flag or a variable gives the key with this path.
     #[must_use]
     pub fn overrides(&self, path: &'static str) -> bool {

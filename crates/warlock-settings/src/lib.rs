@@ -5,10 +5,13 @@
 //! A flag overrides a variable, which overrides the file. Every key is declared once, in
 //! [`keys()`]. Flags, variables, defaults, `config/warlock.toml`, `docs/reference/settings.md` and
 //! the messages about invalid values are derived from that table.
+//!
+//! [`files`] reads what else a machine has, and [`start`] decides from both how its node starts.
 
 mod address;
 mod cgroup;
 mod check;
+pub mod files;
 mod gateway;
 mod given;
 mod home;
@@ -21,6 +24,7 @@ mod problem;
 pub mod redis;
 mod security;
 mod sites;
+pub mod start;
 mod suggestions;
 mod text;
 mod value;
@@ -37,7 +41,7 @@ use warlock_paxos::{NodeId, Span};
 pub use warlock_node::client::LogLevel;
 
 pub use self::suggestions::counterpart;
-pub use address::{Listen, Resolver};
+pub use address::{Listen, Resolver, look_up};
 pub use gateway::{EtcdSettings, GatewaySettings, RegistrySettings};
 pub use keys::{Key, keys};
 pub use layers::Layers;
@@ -73,7 +77,7 @@ pub struct Settings {
     pub etcd: EtcdSettings,
     /// The domain registry.
     pub registry: RegistrySettings,
-    /// How a new cluster is protected.
+    /// How the cluster is protected.
     pub security: SecuritySettings,
     /// The certificates of this node, and whose it accepts.
     pub tls: TlsSettings,
@@ -105,10 +109,12 @@ pub struct ClusterSettings {
     pub start: ClusterStart,
     /// The feature version rises only when an operator says so.
     pub is_upgrade_manual: bool,
-    /// The replicated settings of a new cluster, as `CONFIG GET` shows their names and values.
+    /// The replicated settings that are given, as `CONFIG GET` shows their names and values.
     pub presets: Vec<(&'static str, String)>,
     /// The file with a join token, or with the random bytes that all founders share.
     pub token_file: Option<PathBuf>,
+    /// The file that may list the data directory of a waiting node among the founders.
+    pub founders_file: Option<PathBuf>,
 }
 
 /// Keys `cluster.start`, `cluster.join` and `cluster.join_as`: what a new data directory starts.
@@ -345,6 +351,7 @@ impl Settings {
                 is_upgrade_manual: values.text("cluster.upgrade") == "manual",
                 presets: presets(values),
                 token_file: values.file("cluster.token_file"),
+                founders_file: values.file("cluster.founders_file"),
             },
             client: client_settings(values),
             peer: PeerSettings {

@@ -1,20 +1,22 @@
-//! The sections `[security]`, `[tls]` and `[audit]`. What must be the same on all nodes is not a
-//! setting, but replicated state that `CONFIG SET` changes.
+//! The sections `[security]`, `[tls]` and `[audit]`. What must be the same on all nodes is
+//! replicated state, which `CONFIG SET` and edits of `[security]` change.
 
 use std::path::PathBuf;
 
 use super::password::Password;
-use super::problem::Problem;
+use super::problem::{Place, Problem};
 use super::value::Values;
 
 /// Section `[security]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecuritySettings {
-    /// A cluster that this node founds begins in protected mode.
+    /// The cluster is to be in protected mode.
     pub is_protected: bool,
-    /// The password that `default` gets if the cluster lets clients in without one.
+    /// Somebody has given `security.protected`.
+    pub is_protection_chosen: bool,
+    /// The password of `default`.
     pub password: Option<Password>,
-    /// A Redis ACL file, which is read when a cluster is founded and by `ACL LOAD`.
+    /// A Redis ACL file.
     pub users_file: Option<PathBuf>,
 }
 
@@ -55,6 +57,7 @@ impl SecuritySettings {
     pub(crate) fn of(values: &Values) -> Self {
         Self {
             is_protected: values.text("security.protected") == "on",
+            is_protection_chosen: !matches!(values.origin("security.protected").1, Place::Default),
             password: Password::parse(values.text("security.password").as_bytes()),
             users_file: values.file("security.users_file"),
         }

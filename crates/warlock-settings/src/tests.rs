@@ -602,7 +602,7 @@ fn settings_reference_is_current() {
 fn sample() -> String {
     let mut text = String::from(
         "# Settings of one warlockd. Every key is shown with its default, except node_id and\n\
-         # cluster.initial_members, which have none, and security.protected (default: off).\n\
+         # cluster.initial_members, which have none.\n\
          # A flag (--client.listen VALUE) overrides a variable (WARLOCK_CLIENT_LISTEN), which\n\
          # overrides this file. Check a file with `warlockd check-config FILE`.\n\n",
     );
@@ -613,8 +613,6 @@ fn sample() -> String {
             let _ = write!(text, "\n[{section}]\n");
         }
         let (Standard::Default(value) | Standard::Required(value)) = key.standard;
-        // Settings files of earlier releases lack the key, and must keep their meaning.
-        let value = if key.path == "security.protected" { "\"on\"" } else { value };
         let _ = if matches!(key.kind, Kind::Members) {
             write!(text, "\n# {}\n[{}]\n{value}\n", key.comment, key.path)
         } else {

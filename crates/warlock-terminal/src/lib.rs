@@ -3,4 +3,5 @@
 //! What the command lines of `warlockd` and `warlock-admin` share.
 
 pub mod manual;
+pub mod secrets;
 pub mod wrap;

@@ -12,6 +12,19 @@ pub const KEYRING_FILE: &str = "keyring";
 pub const ADDRESS_FILE: &str = "address";
 /// The name of the file with new peer addresses that the membership does not have yet.
 pub const MOVES_FILE: &str = "moves";
+/// The name of the file with the peer address of a member, until this node has joined its cluster.
+pub const JOIN_FILE: &str = "join";
+/// The name of the file with the built-in certificate authorities that are trusted.
+pub const CA_FILE: &str = "ca.pem";
+/// The name of the file with the settings of this node that its cluster has applied.
+pub const APPLIED_FILE: &str = "applied";
+/// The name of the file with which `warlockd reset-admin` asks for an administrator.
+pub const RESET_ADMIN_FILE: &str = "reset-admin";
+/// The name of the file with which `warlock-admin init` and `join` do so.
+pub const ENROL_ADMIN_FILE: &str = "enrol-admin";
+pub(crate) const LOCK_FILE: &str = "lock";
+/// Its space is for a full disk, its content for nobody.
+pub(crate) const RESERVE_FILE: &str = "reserve";
 pub(crate) const MEMBERSHIP_FILE: &str = "membership";
 pub(crate) const LOG_END_FILE: &str = "log-end";
 /// The initial state of a new cluster, until it is installed as a snapshot.
@@ -33,6 +46,14 @@ pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
 #[must_use]
 pub fn is_set_aside(name: &str) -> bool {
     name.strip_prefix(SET_ASIDE_PREFIX).is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+/// Whether a directory may have this file before a node has stored its identity there.
+#[must_use]
+pub fn precedes_identity(name: &str) -> bool {
+    ["lost+found", LOCK_FILE, RESERVE_FILE].contains(&name)
+        || name.strip_suffix(TEMPORARY_SUFFIX) == Some(IDENTITY_FILE)
+        || is_set_aside(name)
 }
 
 /// The newest snapshot format that this program knows.

@@ -1,10 +1,12 @@
 //! Who gets in, and what a node says about that.
 
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
 use std::thread;
 
 use warlock_support::ports::reserve_base_port;
 use warlock_support::{Root, needs};
-use warlock_tests::{Cluster, done, eventually};
+use warlock_tests::{Cluster, Http, done, eventually};
 
 use super::reply;
 
@@ -20,6 +22,48 @@ fn a_gateway_on_the_network_counts_as_an_open_port() {
     admin.ok(&["CONFIG", "SET", "requirepass", "secret"]);
     assert!(!admin.text(&["WARLOCK", "STATUS"]).contains(warning));
     node.gateway().get("/v1/keys").assert_status(401);
+}
+
+#[test]
+fn a_proxy_makes_no_client_local() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().with_etcd().start();
+    let node = cluster.node(1);
+    let etcd = || Http::connect(node.etcd_address()).unwrap();
+    let range = |mut http: Http| http.request("POST", "/v3/kv/range", &[], br#"{"key":"YQ=="}"#);
+    assert_eq!((node.gateway().get("/v1/keys").status, range(etcd()).status), (200, 200));
+    for name in ["X-Forwarded-For", "Forwarded", "X-Real-IP", "Via"] {
+        node.gateway().with_header(name, "127.0.0.1").get("/v1/keys").assert_problem(403, "DENIED");
+        assert_ne!(range(etcd().with_header(name, "127.0.0.1")).status, 200, "{name}");
+    }
+}
+
+#[test]
+fn a_deleted_user_takes_its_certificates_with_it() {
+    let secured = warlock_tests::Secured::new(Cluster::builder().nodes(1).with_gateway().start());
+    secured.exec("CONFIG SET tls-auth-clients-user CN");
+    let issue = || {
+        secured.exec("ACL SETUSER app on ~* +@all");
+        let file = secured.cluster.directory().join("issued");
+        let mut command = secured.admin();
+        command.args(["cert", "issue", "app"]).stdout(File::create(&file).unwrap());
+        assert!(command.status().unwrap().success());
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        fs::read_to_string(file).unwrap()
+    };
+    let old = issue();
+    secured.exec("ACL DELUSER app");
+    let statuses = [issue(), old].map(|it| secured.gateway(1, Some(&it)).get("/v1/keys").status);
+    assert_eq!(statuses, [200, 401]);
+}
+
+#[test]
+fn a_removed_node_keeps_no_key() {
+    let mut secured = warlock_tests::Secured::new(Cluster::start());
+    secured.done(&["remove", "n3", "--yes"]);
+    let node = secured.cluster.node_mut(3);
+    node.finish();
+    assert!(!node.data.join("keyring").exists());
+    assert_eq!(node.start_and_fail().code, Some(3));
 }
 
 #[test]

@@ -79,7 +79,9 @@ impl Deployment {
             .set("wal.segment_bytes", &MIB.to_string())
             .prepare();
         let mut deployment = Self { cluster, backend, changed: None, draw: Draw(seed) };
-        deployment.start_nodes(&MEMBERS, &[]);
+        // The second start edits a setting, which the state records.
+        deployment.start_nodes(&MEMBERS, &["--cluster.eviction", "noeviction"]);
+        deployment.restart(&MEMBERS, terminate);
         deployment
     }
 

@@ -414,6 +414,15 @@ pub(crate) enum Action {
     /// Write the manual pages into a directory.
     #[command(hide = true)]
     Man { directory: PathBuf },
+    /// Found the cluster of a `StatefulSet` once, and replace its outdated pods. The chart's Job
+    /// runs this.
+    #[command(hide = true)]
+    Kubernetes {
+        name: String,
+        /// Replace no pods.
+        #[arg(long)]
+        only_found: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug, Subcommand)]
@@ -635,6 +644,7 @@ impl Arguments {
             | Action::Version
             | Action::Exec { .. }
             | Action::Completions { .. }
+            | Action::Kubernetes { .. }
             | Action::Man { .. } => 5,
         }))
     }

@@ -1,7 +1,7 @@
 //! The cluster as `status` prints it: the reply of any release to `WARLOCK STATUS`, in one form.
 
 use serde::{Deserialize, Deserializer, Serialize};
-use warlock_errors::Phrase;
+use warlock_errors::ErrorCode;
 use warlock_node::status::{
     EtcdStatus, LeaseStatus, LimitUse, MemoryStatus, Role, RollbackStatus, SnapshotProgress,
     SnapshotStage, State, Trouble,
@@ -118,7 +118,7 @@ impl Status {
 
     /// Whether the node is a sole voter that is not at its recorded address.
     pub(crate) fn is_misplaced(&self) -> bool {
-        self.unready.as_ref().is_some_and(|it| Phrase::Misplaced.is_in(it))
+        self.unready.as_ref().is_some_and(|it| is_misplaced(it))
     }
 
     /// The nodes whose addresses may be followed. None if the node belongs to no cluster: there is
@@ -198,4 +198,9 @@ fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Node>, D::Err
 /// A node sends an empty string for what it does not know about another node.
 fn known_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     Ok(Some(String::deserialize(deserializer)?).filter(|text| !text.is_empty()))
+}
+
+/// Whether a sole voter reports that it is not at its address, or is a copy.
+pub(crate) fn is_misplaced(message: &str) -> bool {
+    [ErrorCode::Misplaced, ErrorCode::CopiedNode].iter().any(|it| it.is_reported_in(message))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use warlock_client::internal::Login;
 use warlock_client::{Client, Command, Options};
-use warlock_errors::{ErrorCode, Phrase, split_reply};
+use warlock_errors::{ErrorCode, split_reply};
 use warlock_node::status::MembershipFacts;
 
 use crate::cli::values::peer_address;
@@ -51,7 +51,7 @@ pub(super) async fn require_open(client: &Client) -> Result<(), Failure> {
                         --credentials.";
     let [address] = &client.addresses()[..] else { return Ok(()) };
     match single_try(address.clone(), client, None).identify().await.map_err(Failure::from) {
-        Err(failure) if Phrase::ClosedUntilJoined.is_in(&failure.message) => {
+        Err(failure) if ErrorCode::NoClusterYet.is_reported_in(&failure.message) => {
             let message = format!(
                 "the node at {address} is protected, and accepts no login from another machine \
                  until it has joined a cluster"

@@ -4,6 +4,7 @@ mod app;
 mod backup;
 mod catch_up;
 mod enrol;
+mod kubernetes;
 mod lease;
 mod locks;
 mod membership;
@@ -55,6 +56,9 @@ const CONNECT_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 pub(crate) async fn run(arguments: &mut Arguments, output: &Output) -> Result<ExitCode, Failure> {
     if let Some(code) = enrol::run(arguments, output).await? {
         return Ok(code);
+    }
+    if let Action::Kubernetes { name, only_found } = &arguments.action {
+        return kubernetes::run(name, !only_found, output).map(|()| ExitCode::SUCCESS);
     }
     if uses_cluster(&arguments.action) {
         root_user::apply(arguments);
@@ -159,7 +163,9 @@ async fn dispatch(
         Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
         Action::User(action) => security::user(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,
-        Action::Init(_) => unreachable!("it needs no client, and has run"),
+        Action::Init(_) | Action::Kubernetes { .. } => {
+            unreachable!("it needs no client, and has run")
+        }
         Action::Join(request) => join(request, operator, login, arguments, output).await?,
         Action::Token(action) => token::run(action, &arguments.login, &client, output).await?,
         Action::App(action) => app::run(action, &client, output).await?,

@@ -50,6 +50,7 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     match action {
         TokenAction::Create { ttl, uses } => {
+            output.keep_private()?;
             let own = Machine::this().member().filter(|_| matches!(login.stored, Stored::Used(_)));
             let created =
                 create(client, *ttl, *uses, own.map(|(it, _)| it.settings.shared)).await?;

@@ -14,8 +14,8 @@ use std::process::Command;
 use std::{env, fmt};
 
 use warlock_errors::ErrorCode;
+use warlock_settings::files::{Content, Member};
 
-use self::directory::{Content, Member};
 use self::settings::{Found, Written};
 use crate::output::failure::Failure;
 
@@ -62,7 +62,7 @@ impl Machine {
     /// The settings and the identity of the member that `init` or `join` has set up here.
     pub(crate) fn member(&self) -> Option<(Written, Member)> {
         let Ok(Found::Written(file)) = Found::on(self) else { return None };
-        let member = Content::of(&file.settings.data_dir).ok()?.member()?;
+        let member = Content::of(&file.settings.data_dir).member()?;
         Some((file, member))
     }
 
@@ -82,7 +82,7 @@ impl Machine {
         format!("{}{} --config {}", sudo.unwrap_or_default(), program.display(), file.display())
     }
 
-    fn path(&self, relative: &str) -> PathBuf {
+    pub(crate) fn path(&self, relative: &str) -> PathBuf {
         self.stand_in.as_deref().unwrap_or(Path::new("/")).join(relative)
     }
 }

@@ -13,22 +13,19 @@ use sha2::{Digest as _, Sha256};
 use warlock_client::Credentials;
 use warlock_client::internal::{Address, Tls, is_socket_path};
 use warlock_errors::ErrorCode;
+use warlock_settings::files::{Member, ROOT_CREDENTIALS_FILE};
+use warlock_wal::{CA_FILE, ENROL_ADMIN_FILE};
 
 use super::address::host_of;
-use super::directory::Member;
 use super::settings::{Found, Written};
 use super::{Machine, write_file};
 use crate::cli::{Action, Arguments, Stored};
 use crate::output::failure::Failure;
 
-const FILE: &str = "root.credentials";
 const NAME_PREFIX: &str = "warlock-root-n";
 
 /// The comment before the id of the cluster.
 const CLUSTER: &str = "# Only for the cluster ";
-
-/// The file in the data directory with which a node is asked to make an administrator.
-const REQUEST_FILE: &str = "enrol-admin";
 
 /// How long a node at another address has for each step of showing its certificate.
 const PROBE_MAX: Duration = Duration::from_secs(2);
@@ -50,7 +47,7 @@ pub(crate) fn node_of(user: &str) -> Option<u16> {
 }
 
 pub(crate) fn file(machine: &Machine) -> PathBuf {
-    machine.settings_directory().join(FILE)
+    machine.settings_directory().join(ROOT_CREDENTIALS_FILE)
 }
 
 /// 256 random bits as text.
@@ -81,16 +78,20 @@ pub(crate) fn store(machine: &Machine, member: &Member, password: &str) -> Resul
 
 pub(crate) fn request(data_dir: &Path, node: u16, password: &str) -> Result<(), Failure> {
     // The node must read it, and the hash of 256 random bits is no secret.
-    write_file(&data_dir.join(REQUEST_FILE), &format!("{} {}", name(node), hash(password)), 0o644)
+    write_file(
+        &data_dir.join(ENROL_ADMIN_FILE),
+        &format!("{} {}", name(node), hash(password)),
+        0o644,
+    )
 }
 
 /// Whether the node has yet to set the password.
 pub(crate) fn is_requested(data_dir: &Path) -> bool {
-    data_dir.join(REQUEST_FILE).exists()
+    data_dir.join(ENROL_ADMIN_FILE).exists()
 }
 
 fn withdraw_request(data_dir: &Path) {
-    let _absent = fs::remove_file(data_dir.join(REQUEST_FILE));
+    let _absent = fs::remove_file(data_dir.join(ENROL_ADMIN_FILE));
 }
 
 /// The stored user and password, if they are for the cluster of this `member`.
@@ -102,7 +103,7 @@ pub(crate) fn read(machine: &Machine, member: &Member) -> Option<Credentials> {
 
 /// Adds the authorities that the node of `data_dir` trusts.
 pub(crate) fn with_ca(credentials: Credentials, data_dir: &Path) -> Option<Credentials> {
-    credentials.with_ca_file(data_dir.join("ca.pem")).ok()
+    credentials.with_ca_file(data_dir.join(CA_FILE)).ok()
 }
 
 /// Has a command line that names no login use the stored one, if it addresses that cluster.
@@ -165,7 +166,7 @@ fn choose_nodes(arguments: &mut Arguments, written: &Written, member: &Member) {
 pub(crate) async fn await_trust(bundle: &str) {
     let machine = Machine::this();
     let Ok(Found::Written(written)) = Found::on(&machine) else { return };
-    let (path, deadline) = (written.settings.data_dir.join("ca.pem"), Instant::now() + TRUST_MAX);
+    let (path, deadline) = (written.settings.data_dir.join(CA_FILE), Instant::now() + TRUST_MAX);
     while fs::read_to_string(&path).is_ok_and(|it| it != bundle) && Instant::now() < deadline {
         tokio::time::sleep(LOOK_PAUSE).await;
     }
@@ -184,7 +185,8 @@ pub(crate) async fn await_authority(limit: Duration) {
 
 /// systemd hands the file to the backup unit, which does not run as root.
 fn read_text(machine: &Machine) -> io::Result<String> {
-    let handed = env::var_os("CREDENTIALS_DIRECTORY").map(|it| Path::new(&it).join(FILE));
+    let handed =
+        env::var_os("CREDENTIALS_DIRECTORY").map(|it| Path::new(&it).join(ROOT_CREDENTIALS_FILE));
     fs::read_to_string(handed.filter(|it| it.exists()).unwrap_or_else(|| file(machine)))
 }
 

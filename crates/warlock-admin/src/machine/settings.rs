@@ -5,8 +5,11 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use sha2::{Digest as _, Sha256};
-use toml::{Table, Value};
+use toml::Value;
 use warlock_errors::ErrorCode;
+use warlock_settings::files::MachineFiles;
+use warlock_settings::start::Start;
+use warlock_settings::{ClusterStart, Layers, Settings, look_up};
 
 use super::{Machine, address, root_user};
 use crate::cli::enrol::Place;
@@ -120,7 +123,8 @@ impl NodeSettings {
         if shared.has_etcd {
             text += &format!("\n[etcd]\nlisten = \"{listen}:2379\"\n");
         }
-        let local_address = local_address(&format!("{listen}:{client}"));
+        let listen = format!("{listen}:{client}");
+        let local_address = listen.parse().map_or(listen, local_address);
         Written { settings: self.clone(), text, local_address }
     }
 }
@@ -139,36 +143,38 @@ impl Default for SharedSettings {
 impl Written {
     /// `None` unless the text is that of a node that joins.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let table: Table = text.trim_start_matches('\u{feff}').parse().ok()?;
-        let string = |section: &str, key: &str| {
-            table.get(section)?.get(key)?.as_str().filter(|it| !it.is_empty())
-        };
-        string("cluster", "start").filter(|it| *it == "join")?;
-        let advertised = string("peer", "advertise").or(string("peer", "listen"))?;
-        let port = |section, usual| {
-            let first = string(section, "listen").and_then(|it| it.split([',', ' ']).next());
-            first.and_then(|it| it.rsplit_once(':')?.1.parse().ok()).unwrap_or(usual)
-        };
-        let Ports { client, peer, http } = Ports::USUAL;
+        let settings = read(text)?;
+        let ClusterStart::Join { observer, .. } = settings.cluster.start else { return None };
+        let Settings { client, peer, http, .. } = &settings;
         let shared = SharedSettings {
             ports: Ports {
-                client: port("client", client),
-                peer: port("peer", peer),
-                http: port("http", http),
+                client: client.listen.port(),
+                peer: peer.listen.port(),
+                http: http.listen.port(),
             },
-            name: string("cluster", "name").unwrap_or("warlock").to_owned(),
-            has_etcd: string("etcd", "listen").is_some(),
-            has_gateway: string("gateway", "listen").is_some(),
+            name: settings.cluster.name.clone(),
+            has_etcd: settings.etcd.listen.is_some(),
+            has_gateway: settings.gateway.listen.is_some(),
         };
-        let settings = NodeSettings {
-            node: table.get("node_id")?.as_integer()?.try_into().ok()?,
-            data_dir: table.get("data_dir")?.as_str()?.into(),
-            host: address::host_of(advertised).to_owned(),
-            is_observer: string("cluster", "join_as") == Some("observer"),
+        let own = NodeSettings {
+            node: settings.node_id.number(),
+            data_dir: settings.data_dir.clone(),
+            host: address::host_of(&peer.advertise).to_owned(),
+            is_observer: observer,
             shared,
         };
-        let local_address = local_address(string("client", "listen").unwrap_or("127.0.0.1:6379"));
-        Some(Self { settings, text: text.to_owned(), local_address })
+        Some(Self {
+            settings: own,
+            text: text.to_owned(),
+            local_address: local_address(client.listen),
+        })
+    }
+
+    /// How the node of this file would start.
+    pub(crate) fn start(&self, machine: &Machine) -> Option<Start> {
+        let settings = read(&self.text)?;
+        let files = MachineFiles::read(&settings, Some(&machine.settings_file()));
+        Some(Start::decide(&settings, &files))
     }
 
     pub(crate) fn is_edited(&self) -> bool {
@@ -184,9 +190,16 @@ impl Written {
         let old = &self.settings.host;
         let hosts = [(&**old, host), (address::listening(old), address::listening(host))];
         let lines = self.text.split_inclusive('\n').map(|line| {
-            let (old, new) =
-                hosts[usize::from(line.starts_with("listen") && hosts[1].0 != hosts[0].0)];
-            line.replace(&format!("\"{old}:"), &format!("\"{new}:"))
+            let is_everywhere = line.starts_with("listen") && hosts[1].0 != hosts[0].0;
+            let pairs = hosts[..=usize::from(is_everywhere)].iter();
+            // An address is a string of its own, or one in a list within a string.
+            let pairs = pairs.flat_map(|pair| ['"', '\'', ',', ' '].map(|before| (before, pair)));
+            pairs.filter(|_| !line.starts_with('#')).fold(
+                line.to_owned(),
+                |line, (before, (old, new))| {
+                    line.replace(&format!("{before}{old}:"), &format!("{before}{new}:"))
+                },
+            )
         });
         Self::parse(&String::from_iter(lines)).unwrap_or_else(|| self.clone())
     }
@@ -228,18 +241,21 @@ pub(crate) fn check_data_dir(path: &Path) -> Result<(), Failure> {
         .advise("Pass another --data-dir, such as /srv/warlock."))
 }
 
-/// Where this machine reaches a node with this `client.listen`.
-fn local_address(listen: &str) -> String {
-    let first = listen.split([',', ' ']).next().unwrap_or(listen);
-    match first.parse::<SocketAddr>() {
-        Ok(SocketAddr::V4(it)) if it.ip().is_unspecified() => {
-            SocketAddr::from((Ipv4Addr::LOCALHOST, it.port())).to_string()
-        }
-        Ok(SocketAddr::V6(it)) if it.ip().is_unspecified() => {
-            SocketAddr::from((Ipv6Addr::LOCALHOST, it.port())).to_string()
-        }
-        Ok(_) | Err(_) => first.to_owned(),
+/// The settings in a file, as the node reads them. A key that it would refuse has its default, so
+/// that the tool works while the operator corrects the file.
+fn read(text: &str) -> Option<Settings> {
+    let file = Some((PathBuf::new(), text.trim_start_matches('\u{feff}').to_owned()));
+    Layers { file, resolver: Some(look_up), ..Layers::default() }.usable_settings()
+}
+
+/// Where this machine reaches a node that listens at this address.
+fn local_address(mut listen: SocketAddr) -> String {
+    match listen {
+        SocketAddr::V4(it) if it.ip().is_unspecified() => listen.set_ip(Ipv4Addr::LOCALHOST.into()),
+        SocketAddr::V6(it) if it.ip().is_unspecified() => listen.set_ip(Ipv6Addr::LOCALHOST.into()),
+        SocketAddr::V4(_) | SocketAddr::V6(_) => {}
     }
+    listen.to_string()
 }
 
 #[cfg(test)]
@@ -265,6 +281,24 @@ mod tests {
             assert_eq!(read.local_address, format!("{local}:6380"));
             assert!(!read.is_edited());
             assert!(Written::parse(&format!("{text}# mine\n")).unwrap().is_edited());
+        }
+    }
+
+    #[test]
+    fn each_form_of_the_client_port_is_found_and_moved() {
+        let file =
+            |host, listen: &str| settings(host).to_file().text.replace("\"0.0.0.0:6380\"", listen);
+        for (listen, local) in [
+            ("\"*:6390\"", "127.0.0.1:6390"),
+            ("[\"127.0.0.1:6390\"]", "127.0.0.1:6390"),
+            ("'localhost:6390'", "127.0.0.1:6390"),
+            ("[\"127.0.0.1:6390\", \"10.0.0.1:6390\"]", "10.0.0.1:6390"),
+            ("\"127.0.0.1:6390,10.0.0.1:6390\"\nnonsense = 1", "10.0.0.1:6390"),
+        ] {
+            let read = Written::parse(&file("10.0.0.1", listen)).unwrap();
+            assert_eq!((&*read.local_address, read.settings.shared.ports.client), (local, 6390));
+            let moved = file("10.0.0.2", &listen.replace("10.0.0.1", "10.0.0.2"));
+            assert_eq!(read.moved_to("10.0.0.2").text, moved);
         }
     }
 

@@ -77,6 +77,10 @@ impl Unit {
         systemctl(&["disable", UNIT]).map(drop)
     }
 
+    pub(crate) fn has_backup_timer(self) -> bool {
+        systemctl(&["is-enabled", "warlock-backup.timer"]).is_ok()
+    }
+
     pub(crate) fn activity(self) -> Result<Activity, Failure> {
         let names = "--property=Job,ActiveState,SubState,ExecMainStatus,StatusText";
         systemctl(&["show", names, UNIT]).map(|text| Activity::parse(&text))

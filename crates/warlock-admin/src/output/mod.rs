@@ -15,6 +15,7 @@ use warlock_errors::ErrorCode;
 
 use self::failure::Failure;
 pub(crate) use self::table::{render, render_by_first};
+use warlock_terminal::secrets::keep_private;
 use warlock_terminal::wrap::{terminal_width, wrap};
 
 /// The width of help that goes into a pipe, unless `COLUMNS` or standard error tells another.
@@ -52,6 +53,14 @@ impl Output {
     pub(crate) fn print(&self, text: &[u8]) {
         let mut stdout = io::stdout().lock();
         let _closed = stdout.write_all(text).and_then(|()| stdout.flush());
+    }
+
+    /// Lets only its owner read the file to which stdout is redirected, before it gets a secret.
+    pub(crate) fn keep_private(&self) -> Result<(), Failure> {
+        keep_private(&io::stdout()).map_err(|error| {
+            let message = format!("others can read the file of the standard output: {error}");
+            Failure::new(ErrorCode::FileNotWritable, message).advise("Write to a file of your own.")
+        })
     }
 
     /// Writes text for people to stdout, with lines that fit the terminal.

@@ -55,8 +55,7 @@ pub(super) fn password(name: &[u8], secret: &[u8]) -> Result<Password, Problem> 
 /// Refuses a secret that others on the network could have read.
 pub(super) fn require_privacy(peer: &Peer) -> Result<(), Problem> {
     let detail = "passwords, tokens and tickets need TLS, except over loopback: use https://";
-    let is_private = peer.is_tls || peer.is_local();
-    if is_private { Ok(()) } else { Err(Problem::new(HttpError::TlsRequired, detail)) }
+    if peer.is_private() { Ok(()) } else { Err(Problem::new(HttpError::TlsRequired, detail)) }
 }
 
 fn split(bytes: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {

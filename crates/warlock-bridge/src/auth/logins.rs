@@ -106,7 +106,7 @@ impl Caller {
     pub fn of_node(gateway: &Gateway) -> Self {
         // With TLS, so that the node does not take it for a plain client.
         let address = (Ipv4Addr::LOCALHOST, 0).into();
-        let peer = Peer { address, is_tls: true, certificate: None, app: None };
+        let peer = Peer { address, is_local: false, is_tls: true, certificate: None, app: None };
         Self::of_peer(gateway, &peer).accepting_stale().renewing()
     }
 

@@ -58,8 +58,13 @@ fn basic(pair: &str) -> String {
 }
 
 fn parts(address: &str, visit: &Visit, header: &str) -> Parts {
-    let peer =
-        Peer { address: address.parse().unwrap(), is_tls: false, certificate: None, app: None };
+    let peer = Peer {
+        address: address.parse().unwrap(),
+        is_local: false,
+        is_tls: false,
+        certificate: None,
+        app: None,
+    };
     let request = Request::get("/").header("authorization", header).extension(peer);
     request.extension(visit.clone()).body(()).unwrap().into_parts().0
 }

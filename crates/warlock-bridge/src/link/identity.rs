@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use http::{HeaderMap, HeaderName};
 use sha2::{Digest, Sha256};
 
 /// How a client has reached the gateway. The server puts it among the extensions of each request.
@@ -13,6 +14,8 @@ use sha2::{Digest, Sha256};
 pub struct Peer {
     /// The client's end of its connection.
     pub address: SocketAddr,
+    /// Both ends are loopback addresses, and no proxy has [forwarded](Self::is_forwarded) it.
+    pub is_local: bool,
     /// The connection is encrypted.
     pub is_tls: bool,
     /// The names in its verified certificate, if it has shown one.
@@ -61,6 +64,7 @@ pub struct CertificateNames {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Identity {
     address: IpAddr,
+    is_local: bool,
     is_tls: bool,
     pub(crate) login: Arc<Login>,
     pub(super) database: u64,
@@ -101,10 +105,17 @@ pub(crate) struct Password {
 }
 
 impl Peer {
-    /// Whether the client is on this machine.
+    /// Whether a request has a header that proxies add. Its client is not local.
     #[must_use]
-    pub const fn is_local(&self) -> bool {
-        self.address.ip().to_canonical().is_loopback()
+    pub fn is_forwarded(headers: &HeaderMap) -> bool {
+        headers.keys().map(HeaderName::as_str).any(|name| {
+            matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-")
+        })
+    }
+
+    /// Whether nobody on a network can read the connection. A proxy answers for its other side.
+    pub(crate) const fn is_private(&self) -> bool {
+        self.is_tls || self.address.ip().to_canonical().is_loopback()
     }
 }
 
@@ -112,6 +123,7 @@ impl Identity {
     pub(crate) const fn new(peer: &Peer, login: Arc<Login>) -> Self {
         Self {
             address: peer.address.ip().to_canonical(),
+            is_local: peer.is_local,
             is_tls: peer.is_tls,
             login,
             database: 0,
@@ -120,18 +132,22 @@ impl Identity {
         }
     }
 
-    /// The same for all identities that the node treats alike once they have logged in: of their
-    /// address, only protected mode asks whether it is one of this machine.
+    /// The same for all identities that the node treats alike once they have logged in. Their
+    /// address does not count then.
     pub fn standing(&self) -> Self {
-        let is_local = self.address.is_loopback();
-        let address = if is_local { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
-        Self { address: address.into(), ..self.clone() }
+        Self { address: Ipv4Addr::UNSPECIFIED.into(), ..self.clone() }
     }
 
     /// What the node is told of the client.
     pub(super) fn peer(&self, port: u16) -> Peer {
         let (address, certificate) = ((self.address, port).into(), self.login.certificate.clone());
-        Peer { address, is_tls: self.is_tls, certificate, app: self.login.app.clone() }
+        Peer {
+            address,
+            is_local: self.is_local,
+            is_tls: self.is_tls,
+            certificate,
+            app: self.login.app.clone(),
+        }
     }
 }
 

@@ -53,6 +53,7 @@ impl Stage {
     fn with_links(most: usize) -> Self {
         let (tx, arrivals) = unbounded_channel();
         let peer = Peer {
+            is_local: false,
             address: ([127, 0, 0, 1], 1).into(),
             is_tls: false,
             certificate: None,

@@ -90,7 +90,12 @@ impl Trunks {
 fn introduction(identity: &Identity, peer: &Peer) -> Command {
     let command = Command::new("LINK.AS")
         .number(peer.address)
-        .arg(if peer.is_tls { "TLS" } else { "PLAIN" })
+        .arg(match (peer.is_local, peer.is_tls) {
+            (true, true) => "LOCAL-TLS",
+            (true, false) => "LOCAL-PLAIN",
+            (false, true) => "TLS",
+            (false, false) => "PLAIN",
+        })
         .arg(if identity.accepts_stale { "STALE" } else { "FRESH" })
         .arg(identity.login.bearer.as_deref().unwrap_or_default());
     let Some(certificate) = &identity.login.certificate else { return command };

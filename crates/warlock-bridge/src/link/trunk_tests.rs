@@ -28,7 +28,7 @@ impl Stage {
     /// Reads from `10.0.0.host`, with a token that is the name of its user.
     fn read(&self, host: u8, name: &str) -> JoinHandle<Result<Reply, Problem>> {
         let address = ([10, 0, 0, host], 1).into();
-        let peer = Peer { address, is_tls: false, certificate: None, app: None };
+        let peer = Peer { address, is_local: false, is_tls: false, certificate: None, app: None };
         let user = Some(User { name: name.to_owned(), stamp: String::new() });
         let login = Login { bearer: Some(name.to_owned().into()), user, ..Login::default() };
         let pool = self.links.pool(Identity::new(&peer, Arc::new(login)), &peer);

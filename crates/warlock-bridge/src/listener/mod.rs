@@ -50,10 +50,12 @@ pub async fn open(
     let mut first = [0];
     stream.set_nodelay(true).ok()?;
     stream.peek(&mut first).await.ok().filter(|length| *length > 0)?;
+    let is_loopback = |end: SocketAddr| end.ip().to_canonical().is_loopback();
+    let is_local = is_loopback(address) && is_loopback(stream.local_addr().ok()?);
     let is_tls = first == [TLS_HANDSHAKE];
     let (socket, certificate) = match is_tls {
         true => encryption.shake_hands(stream, address).await?,
         false => (Box::new(stream) as Box<dyn Socket>, None),
     };
-    Some((socket, Peer { address, is_tls, certificate, app: None }))
+    Some((socket, Peer { address, is_local, is_tls, certificate, app: None }))
 }

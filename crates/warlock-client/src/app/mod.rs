@@ -26,6 +26,13 @@ const FORMER_HOSTS: &str = "user app-former-hosts ";
 
 const HOSTS_MAX: usize = 16;
 
+/// The first quota of an app is this fraction (1/n) of the memory limit, and at most so many bytes.
+const QUOTA_SHARE: u64 = 8;
+const QUOTA_MAX: u64 = 256 << 20;
+
+/// What the `redis` backend replies, which does not count the sizes of keys.
+const NO_QUOTAS: &str = "refuses quotas";
+
 /// Files that are being uploaded are deleted after so many seconds, if their upload breaks off.
 const UPLOAD_SECONDS: &str = "600";
 
@@ -132,6 +139,7 @@ impl App {
                 self.hosts = other.hosts;
             }
         }
+        self.limit(client).await?;
         let (staging, count) = (self.upload(client, files, progress).await?, files.count());
         let (prefix, files) = (self.prefix(), self.files_key());
         let rules = Command::new("ACL")
@@ -147,6 +155,26 @@ impl App {
             false => {
                 Err(Error::Refused("uploaded files were evicted or deleted".to_owned()).into())
             }
+        }
+    }
+
+    /// Gives the keys of the app a quota, so that no visitor can fill the memory. One that an
+    /// operator has set for them stays.
+    async fn limit(&self, client: &Client) -> Result<(), Error> {
+        let (quota, prefix) = (Command::new("WARLOCK").arg("QUOTA"), self.prefix());
+        let listed: String = client.query(&quota.clone().arg("LIST")).await?;
+        let mut prefixes =
+            listed.split(r#""prefix":""#).skip(1).filter_map(|it| it.split('"').next());
+        if prefixes.any(|other| other.starts_with(&prefix) || prefix.starts_with(other)) {
+            return Ok(());
+        }
+        let memory = Command::new("CONFIG").args(["GET", "maxmemory"]);
+        let memory: BTreeMap<String, String> = client.query(&memory).await?;
+        let memory = memory.values().find_map(|it| it.parse().ok()).filter(|it: &u64| *it > 0);
+        let bytes = memory.map_or(QUOTA_MAX, |it| QUOTA_MAX.min(it.div_ceil(QUOTA_SHARE)));
+        match client.call(&quota.args(["SET", &prefix, &bytes.to_string()])).await {
+            Err(Error::Server(reply)) if reply.contains(NO_QUOTAS) => Ok(()),
+            outcome => outcome.map(drop),
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod credentials;
+pub mod pem;
 pub mod records;
 pub(crate) mod tls;
 mod verifier;

@@ -3,8 +3,7 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
@@ -13,6 +12,7 @@ use tokio_rustls::client::TlsStream;
 use crate::error::{BAD_CERTIFICATE, NO_TLS};
 use crate::login::address::host_of;
 use crate::login::credentials::Credentials;
+use crate::login::pem::{Certificates, private_key};
 use crate::login::verifier::Verifier;
 
 /// The start of the name of a cluster's built-in authority.
@@ -48,8 +48,8 @@ impl Tls {
             (None, None) => builder.with_no_client_auth(),
             (Some(chain), Some(key)) => {
                 let chain = certificates(chain).ok_or("the client certificate is not PEM")?;
-                let key = PrivateKeyDer::from_pem_slice(key.as_bytes())
-                    .map_err(|_| "the client's key is not a private key in PEM, unencrypted")?;
+                let key = private_key(key.as_bytes())
+                    .ok_or("the client's key is not a private key in PEM, unencrypted")?;
                 builder.with_client_auth_cert(chain, key).map_err(|_| {
                     "the client's key does not fit its certificate, or that is not X.509 version 3"
                 })?
@@ -169,9 +169,7 @@ fn name(node: &str) -> io::Result<ServerName<'static>> {
 }
 
 fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
-    let all: Vec<_> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().ok()?;
-    (!all.is_empty()).then_some(all)
+    Certificates::parse(pem.as_bytes()).ok().map(|it| it.all)
 }
 
 /// Read once. A system without any trusts no node, which each handshake then reports.

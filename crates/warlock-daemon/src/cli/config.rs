@@ -2,12 +2,14 @@
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs as _};
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 use warlock_runtime::tls::files::Files;
+use warlock_settings::files::MachineFiles;
 use warlock_settings::redis::{Includes, advice, is_redis_conf, translate};
-use warlock_settings::{ClusterStart, Layers, Problems, Settings};
+use warlock_settings::start::Start;
+use warlock_settings::{ClusterStart, Layers, Problems, Settings, look_up};
 use warlock_wal::holds_membership;
 
 use super::stand_in::{self, Purpose};
@@ -16,14 +18,20 @@ use crate::cluster::address;
 use crate::cluster::bootstrap_policy::check_files;
 use crate::cluster::join_file::is_migrating;
 use crate::first_release::is_first_release;
+use crate::unit::volume::VolumeNote;
 use crate::unit::{Unit, sandbox};
-
-/// What Redis loads from its directory when it starts.
-const REDIS_DATA: [&str; 3] = ["dump.rdb", "appendonlydir", "appendonly.aof"];
 
 /// The settings of a node. They must name its cluster, unless its data directory does.
 pub(super) fn of_node(layers: &Layers) -> Result<Settings, Failure> {
     layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))
+}
+
+/// The settings with which the node of a machine with these files runs, unless it must not start.
+pub(super) fn after_start(settings: Settings, files: &MachineFiles) -> Result<Settings, Failure> {
+    match Start::decide(&settings, files) {
+        Start::Refuse(why) => Err(Failure::usage(&why)),
+        start => Ok(start.settings(settings, files)),
+    }
 }
 
 fn knows_its_cluster(data: &Path) -> bool {
@@ -56,8 +64,8 @@ pub(super) fn read_offline(
 ) -> Result<(Settings, Option<Unit>), Failure> {
     let mut layers = layers(file, flags)?;
     let unit = stand_in::find_unit(&mut layers, Purpose::Open)?;
-    let mut settings = layers.settings_over(|_| true).map_err(|it| Failure::usage(&it))?;
-    address::follow_if_stale(&mut settings, file);
+    let settings = layers.settings_over(|_| true).map_err(|it| Failure::usage(&it))?;
+    let settings = address::unless_stale(settings, file);
     settings.warnings.iter().for_each(|warning| complain(warning));
     Ok((settings, unit))
 }
@@ -68,16 +76,12 @@ pub(super) fn layers(file: Option<&Path>, flags: Flags) -> Result<Layers, Failur
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
     let environment = std::env::vars_os().filter_map(unicode).collect();
-    let mut layers = Layers { file: None, environment, flags, resolver: Some(resolve) };
+    let mut layers = Layers { file: None, environment, flags, resolver: Some(look_up) };
     match file {
         Some(file) => layers.read_file(file).map_err(|it| Failure::usage(&it))?,
         None => layers.stand_alone(),
     }
     Ok(layers)
-}
-
-fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
-    Ok((host, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
 }
 
 /// `warlockd check-config`: checks a settings file, or converts a redis.conf.
@@ -103,9 +107,15 @@ pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
 fn check_settings(file: &Path, mut layers: Layers) -> Result<(), Failure> {
     let unit = stand_in::find_unit(&mut layers, Purpose::Check)?;
     let settings = of_node(&layers)?;
+    let member_note = unit.as_ref().and_then(VolumeNote::of).and_then(|it| it.of_former_member());
+    after_start(
+        settings.clone(),
+        &MachineFiles { member_note, ..MachineFiles::read(&settings, Some(file)) },
+    )?;
     let files = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
     let mut notes = Vec::from_iter(files.notices().into_iter().map(|it| it.message));
     notes.extend(files.flaw().map(|it| format!("tls.cert_file: {it}")));
+    notes.extend(files.skipped());
     match &unit {
         Some(unit) => {
             notes.extend(sandbox::conflicts(unit, &settings));
@@ -143,20 +153,6 @@ pub(super) fn without_flag(file: &Path) -> Failure {
     })
 }
 
-/// What is allowed but probably not meant, in the settings and in a new data directory.
-pub(super) fn doubts(settings: &Settings) -> Vec<String> {
-    let data = &settings.data_dir;
-    let mut of_redis = REDIS_DATA.iter().map(|name| data.join(name));
-    let found = of_redis.find(|path| path.exists()).filter(|_| !knows_its_cluster(data));
-    let unread = found.map(|path| {
-        format!(
-            "{} holds data of Redis, and the node starts empty: `warlock-admin import` loads it",
-            path.display()
-        )
-    });
-    settings.doubts().into_iter().chain(unread).collect()
-}
-
 /// Fails if the users file or the token file would keep the node out of a cluster.
 pub(super) fn summary(file: &Path, settings: &Settings) -> Result<String, Failure> {
     let has_cluster = knows_its_cluster(&settings.data_dir) || is_first_release(&settings.data_dir);
@@ -191,7 +187,7 @@ pub(super) fn summary(file: &Path, settings: &Settings) -> Result<String, Failur
             file.display()
         )
     });
-    let notes = doubts(settings).into_iter().chain(faults).chain(migration);
+    let notes = settings.doubts().into_iter().chain(faults).chain(migration);
     text.extend(notes.map(|it| format!("note: {it}\n")));
     Ok(text)
 }

@@ -14,15 +14,14 @@ use warlock_runtime::process::log::Log;
 use warlock_runtime::process::systemd::Manager;
 use warlock_runtime::process::watcher::Watcher;
 use warlock_runtime::process::{heap, program, restarts};
+use warlock_settings::files::MachineFiles;
 use warlock_settings::{BackendKind, Layers, Settings};
 use warlock_wal::AnchoredPath;
 
 use super::stand_in::{self, Purpose};
 use super::waiting::{self, Missing};
 use super::{Cli, Failure, Flags, child, config, reload};
-use crate::cluster::address;
-use crate::cluster::join_file::follow_join_file;
-use crate::daemon::{self, Restart, RunError};
+use crate::daemon::{self, Launch, Restart, RunError};
 use crate::unit::volume::VolumeNote;
 use crate::unit::{Unit, sandbox};
 
@@ -49,7 +48,7 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
     if let Some(missing) = Missing::volume(&layers, note.as_ref()) {
         return start_later(missing, layers, note);
     }
-    let mut settings = match config::of_node(&layers) {
+    let settings = match config::of_node(&layers) {
         Ok(settings) => settings,
         // Systemd never repeats a start with invalid settings. Others do, or a person reads why.
         Err(failure) => match Missing::name(&layers, &failure.1).filter(|_| is_managed) {
@@ -57,14 +56,14 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
             None => return Err(failure),
         },
     };
-    address::follow(&mut settings, cli.config.as_deref());
-    if !names_member {
-        follow_join_file(&mut settings);
-    }
+    let mut files = MachineFiles::read(&settings, cli.config.as_deref());
+    files.join.take_if(|_| names_member);
+    files.member_note = note.as_ref().and_then(VolumeNote::of_former_member);
+    let settings = config::after_start(settings, &files)?;
     let log = Log::start(&settings.log, settings.node_id)?;
     heap::start_purging();
     warn_of_doubts(&settings, &layers)?;
-    reload::on_hangup(layers)?;
+    let reloads = reload::on_hangup(layers)?;
     if cli.exit_with_stdin {
         stop_with_stdin()?;
     }
@@ -72,10 +71,11 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
     let (backend, path) = (settings.backend.kind, settings.data_dir.clone());
     let on_open = |data_dir: &AnchoredPath| {
         // A node that is run by hand may have another directory than its unit.
-        VolumeNote::of_this_process().iter().try_for_each(|note| note.record(&path))?;
+        VolumeNote::of_this_process().into_iter().try_for_each(|note| note.keep(&path))?;
         watch_engine(backend, data_dir, watcher.clone())
     };
-    let outcome = daemon::run(settings, cli.config, forget, watcher.clone(), on_open);
+    let launch = Launch { settings_file: cli.config, forget, reloads };
+    let outcome = daemon::run(settings, launch, watcher.clone(), on_open);
     drop(log);
     match outcome {
         Ok(()) => Ok(()),
@@ -119,7 +119,7 @@ fn start_later(missing: Missing, layers: Layers, note: Option<VolumeNote>) -> Re
 /// Logs what is probably not meant, in the settings and between them and the unit.
 fn warn_of_doubts(settings: &Settings, layers: &Layers) -> io::Result<()> {
     let excess = config::memory_excess_here(layers);
-    for doubt in config::doubts(settings).iter().chain(&excess) {
+    for doubt in settings.doubts().iter().chain(&excess) {
         tracing::warn!("{doubt}");
     }
     if VolumeNote::of_this_process().is_none() {

@@ -4,7 +4,8 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
 use warlock_settings::Settings;
-use warlock_wal::open_backup;
+use warlock_terminal::secrets::keep_private;
+use warlock_wal::{CA_FILE, open_backup};
 
 use super::arguments::{
     FlushedArguments, LogArguments, MigrateArguments, RecoverArguments, ResetAdminArguments,
@@ -137,7 +138,7 @@ pub(super) fn reset_admin(
     let (directory, address) = (&settings.data_dir, &settings.client.advertise);
     complain(&format!("asking the node of {} ...", directory.display()));
     let password = security::reset_admin::request(directory, &user)?;
-    let ca = directory.join("ca.pem");
+    let ca = directory.join(CA_FILE);
     let login = match ca.exists() {
         _ if settings.tls.own.is_some() => format!("rediss://{user}@{address} --tls-ca YOUR-CA"),
         true => format!("rediss://{user}@{address} --tls-ca {}", ca.display()),
@@ -148,5 +149,6 @@ pub(super) fn reset_admin(
          warlock-admin --addr {login} status\n\
          Earlier passwords, tokens and certificates of {user} no longer log in."
     ));
+    keep_private(&io::stdout()).map_err(|it| format!("cannot protect the output file: {it}"))?;
     print(format!("{password}\n").as_bytes())
 }

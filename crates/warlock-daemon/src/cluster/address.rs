@@ -23,57 +23,34 @@ use warlock_runtime::process::files::{PRIVATE, replace};
 use warlock_runtime::runtime::local_identity;
 use warlock_runtime::runtime::router::Router;
 use warlock_settings::Settings;
-use warlock_wal::{
-    ADDRESS_FILE, AnchoredPath, ClusterKey, FsDisk, Identity, MOVES_FILE, ReadOnlyDisk,
-    recorded_addresses,
-};
-
-/// The file beside the settings in which `init` and `join` store the login of root.
-const ROOT_CREDENTIALS: &str = "root.credentials";
+use warlock_settings::files::{self, MachineFiles};
+use warlock_settings::start::Start;
+use warlock_wal::{ADDRESS_FILE, AnchoredPath, ClusterKey, FsDisk, MOVES_FILE};
 
 /// The interval at which the membership is compared, and that for the files and the network.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 const CHECK_PAUSE: Duration = Duration::from_secs(1);
 
-/// Gives the settings of a starting node the address that its data directory has.
-pub(crate) fn follow(settings: &mut Settings, file: Option<&Path>) {
-    let is_enrolled = |file: &Path| file.with_file_name(ROOT_CREDENTIALS).exists();
-    settings.peer.is_enrolled = settings.joins_on_request() && file.is_some_and(is_enrolled);
-    let Some((node, recorded)) = recorded(settings) else { return };
-    let moves = pending_moves(&settings.data_dir, node, &recorded);
-    settings.peer.is_moving = moves.contains_key(&node);
-    settings.move_to(moves.get(&node).unwrap_or(&recorded));
-    settings.cluster.initial_members.extend(moves);
-}
-
-/// The same for a command that starts a new cluster, which the settings may place elsewhere.
-pub(crate) fn follow_if_stale(settings: &mut Settings, file: Option<&Path>) {
-    let mut followed = settings.clone();
-    follow(&mut followed, file);
-    let (own, recorded) = (&settings.peer.advertise, &followed.peer.advertise);
-    if own != recorded && is_local(own) == Some(false) && is_local(recorded) == Some(true) {
-        settings.move_to(recorded);
+/// The settings of a command that starts a new cluster. They may place it elsewhere, so the address
+/// in the data directory counts only if theirs is stale.
+pub(crate) fn unless_stale(settings: Settings, file: Option<&Path>) -> Settings {
+    let files = MachineFiles::read(&settings, file);
+    let recorded =
+        Start::decide(&settings, &files).settings(settings.clone(), &files).peer.advertise;
+    let mut settings = settings;
+    let own = &settings.peer.advertise;
+    if *own != recorded && is_local(own) == Some(false) && is_local(&recorded) == Some(true) {
+        settings.move_to(&recorded);
     }
+    settings
 }
 
-fn recorded(settings: &Settings) -> Option<(NodeId, String)> {
-    let path = Some(&settings.data_dir).filter(|_| settings.peer.is_enrolled)?;
-    let node = Identity::read(ReadOnlyDisk(path.clone())).ok()??.node();
-    Some((node, recorded_addresses(path).remove(&node)?))
-}
-
-/// Reads lines of `NODE ADDRESS`. The file is removed once the move of this node is `recorded`.
+/// The moves that the membership lacks. Their file is removed once that of this node is `recorded`.
 fn pending_moves(directory: &Path, node: NodeId, recorded: &str) -> BTreeMap<NodeId, String> {
-    let path = directory.join(MOVES_FILE);
-    let parse = |line: &str| {
-        let (number, address) = line.split_once(' ')?;
-        Some((NodeId::new(number.parse().ok()?), address.to_owned()))
-    };
-    let text = fs::read_to_string(&path).unwrap_or_default();
-    let mut moves = BTreeMap::from_iter(text.lines().filter_map(parse));
+    let mut moves = files::moves(directory);
     if moves.get(&node).is_some_and(|own| own == recorded) {
         // The next look tries again.
-        let _ = fs::remove_file(path);
+        let _ = fs::remove_file(directory.join(MOVES_FILE));
         moves.clear();
     }
     moves

@@ -181,7 +181,8 @@ impl Joiner {
         loop {
             let missed = router.transport.missed_voters();
             // A voter that cannot reach the others would enlarge the majority without helping it.
-            let observer = request.observer || !missed.is_empty();
+            // So would one that is about to refuse the cluster for its settings.
+            let observer = request.observer || !missed.is_empty() || keeper.is_unsettled();
             let asked = JoinRequest { observer, ..request.clone() };
             let why = match self.ask(router, &target, asked).await {
                 _ if target == self.address => ITSELF.to_owned(),

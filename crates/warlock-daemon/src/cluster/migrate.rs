@@ -19,10 +19,10 @@ use warlock_runtime::peer::{self, HandshakeError};
 use warlock_runtime::process::clock;
 use warlock_runtime::runtime::local_identity;
 use warlock_settings::Settings;
+use warlock_settings::files::join_address;
 use warlock_wal::{FsDisk, IDENTITY_FILE, Lineage, Rivals};
 
 use super::directory;
-use super::join_file::join_address;
 use super::offline::{self, InDirectory, OfflineError, block_on, claim_against, give_to_owner};
 use super::rivals::Contest;
 use crate::first_release::{self, Contents, Identity, ReadError};

@@ -5,13 +5,15 @@
 //! new cluster in the directory of a stopped node. Such a cluster watches for [`rivals`].
 //! Every member keeps its [`keys`] in step with the state, and its [`address`] with the membership.
 //! Whichever way it came, a node serves only once the state has what its [`bootstrap_policy`]
-//! names.
+//! names, and the [`edits`] of its settings. `warlock_settings::start` decides which way it is.
 
 pub(crate) mod address;
 pub(crate) mod bootstrap;
 pub(crate) mod bootstrap_policy;
 pub(crate) mod directory;
+pub(crate) mod edits;
 pub(crate) mod flushed;
+pub(crate) mod founders;
 pub(crate) mod join;
 pub(crate) mod join_file;
 pub(crate) mod keys;

@@ -234,11 +234,13 @@ impl<'a> Survey<'a> {
         let incarnation = incarnation_of(&self.options.seed);
         let former = bootstrap_policy::load(directory, self.survivor.identity.incarnation())?;
         let has_etcd = self.survivor.has_etcd_keys() || self.settings.etcd.listen.is_some();
+        // The earlier state may be from before the cluster was secured.
+        let protects = self.survivor.dropped.as_ref().is_some_and(report::drops_security);
         let access = self.survivor.access();
         let policy = match former {
             Some(BootstrapPolicy::Found(id, _)) if access.founded != Some(id) => former,
-            _ => (access.version > 0 || has_etcd)
-                .then_some(BootstrapPolicy::Inherit(incarnation.bits())),
+            _ => (access.version > 0 || has_etcd || protects)
+                .then_some(BootstrapPolicy::Inherit(incarnation.bits(), protects)),
         };
         bootstrap_policy::store(directory, incarnation, policy.as_ref())
     }

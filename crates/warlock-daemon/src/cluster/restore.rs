@@ -19,13 +19,14 @@ use warlock_runtime::runtime::local_identity;
 use warlock_settings::{BackendKind, Durability, Settings};
 use warlock_store::RestoreError;
 use warlock_wal::{
-    AnchoredPath, Claim, FsDisk, FsFile, IDENTITY_FILE, KEYRING_FILE, Lineage, Rivals,
+    AnchoredPath, CA_FILE, Claim, FsDisk, FsFile, IDENTITY_FILE, KEYRING_FILE, Lineage, Rivals,
     SnapshotReader, recorded_addresses,
 };
 
 pub(crate) use self::authority::KeyFile;
 use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
+use super::edits::Record;
 use super::offline::{self, InDirectory, OfflineError};
 use super::rivals;
 use crate::first_release::is_first_release;
@@ -41,9 +42,8 @@ const ELSEWHERE: &str = "No member had the address of this node, so the old node
                          that their cluster has ended. If this cluster replaces it, stop them \
                          permanently.\n";
 
-const STAYS_OPEN: &str = "The cluster of the backup was OPEN, and so is this one: \
-                          security.protected counts only when a cluster is founded. To keep other \
-                          machines out, run `CONFIG SET protected-mode yes` on this machine.\n";
+const PROTECTED: &str = "If the cluster of the backup was open, this one is in protected mode, as \
+                         security.protected says.\n";
 
 const STOP_OR_COPY: &str = "Both clusters would grant the same locks: stop all of its nodes first. \
                             To run a copy beside that cluster, give it its own addresses and add \
@@ -144,11 +144,9 @@ pub(crate) fn restore(
         return Ok(report + &about_authority(settings, key));
     }
     report += &offline::next_steps(settings, settings.node_id);
-    Ok(match (backup.contents.has_access, settings.security.is_protected) {
-        (true, _) => report + &way_in(settings, key),
-        (false, true) => report + STAYS_OPEN,
-        (false, false) => report,
-    })
+    report.extend(settings.security.is_protected.then_some(PROTECTED));
+    report.extend(backup.contents.has_access.then(|| way_in(settings, key)));
+    Ok(report)
 }
 
 /// Makes the directory that of a new cluster.
@@ -161,14 +159,16 @@ fn fill(
 ) -> Result<(), DirectoryError> {
     let (options, data_dir) = (directory::recovery_options(settings)?, disk.path().clone());
     // Clients of the etcd API may have come only after the backup (E8).
-    let has_policy = backup.contents.has_access
+    let has_policy = settings.security.is_protected
+        || backup.contents.has_access
         || backup.contents.etcd_keys.is_some()
         || settings.etcd.listen.is_some();
     // A directory that is in use is refused below, and must keep its own bootstrap policy.
-    if has_policy && !data_dir.join(IDENTITY_FILE).exists() {
+    if !data_dir.join(IDENTITY_FILE).exists() {
         let incarnation = incarnation_of(&options.seed);
-        let policy = BootstrapPolicy::Inherit(incarnation.bits());
-        bootstrap_policy::store(&data_dir, incarnation, Some(&policy))?;
+        let policy = BootstrapPolicy::Inherit(incarnation.bits(), settings.security.is_protected);
+        bootstrap_policy::store(&data_dir, incarnation, has_policy.then_some(&policy))?;
+        Record::New.store(&data_dir)?;
     }
     warlock_node::restore(disk, &options, &settings.peer.advertise, reader, lineage)?;
     if let Some(key) = key {
@@ -204,12 +204,11 @@ fn summary(settings: &Settings, backup: &Backup) -> String {
 /// Tells the operator how to reach a cluster that was restored with its users.
 fn way_in(settings: &Settings, key: Option<&KeyFile>) -> String {
     format!(
-        "Users, passwords and security settings are those of the backup, whatever \
-         security.protected says: `CONFIG SET protected-mode yes` changes that.\n{}Connect with \
+        "Users, passwords and security settings are those of the backup.\n{}Connect with \
          WARLOCK_PASSWORD and\n  warlock-admin --addr rediss://USER@{} --tls-ca {}\n{}",
         about_authority(settings, key),
         settings.client.advertise,
-        settings.data_dir.join("ca.pem").display(),
+        settings.data_dir.join(CA_FILE).display(),
         offline::NEW_TOKENS
     )
 }
@@ -224,7 +223,7 @@ fn about_authority(settings: &Settings, key: Option<&KeyFile>) -> String {
         None => format!(
             "If the cluster had a built-in CA, the node makes a NEW one when it starts. Give {} to \
              all TLS clients, and issue their certificates again.\n",
-            settings.data_dir.join("ca.pem").display()
+            settings.data_dir.join(CA_FILE).display()
         ),
     }
 }

@@ -45,6 +45,8 @@ pub(crate) enum RunError {
     Removed(String),
     #[error("cannot join the cluster: {0}")]
     NotAdmitted(String),
+    #[error("{0}")]
+    Settings(String),
     /// Not a failure: the process executes itself again.
     #[error(transparent)]
     Restart(#[from] Restart),
@@ -62,6 +64,8 @@ pub(crate) enum Restart {
     Renamed,
     #[error("the node starts again with its new address")]
     Moved,
+    #[error("the node starts again as a founder, because cluster.founders_file lists it")]
+    Listed,
     #[error("the node starts again with the directory that data_dir names now")]
     Directory,
     /// For this many times in a row.
@@ -87,10 +91,14 @@ impl RunError {
             Self::Outdated(_) => ErrorCode::NodeTooOld,
             Self::Removed(_) => ErrorCode::NodeRemoved,
             Self::NotAdmitted(_) => ErrorCode::NotAdmitted,
+            Self::Settings(_) => ErrorCode::SettingsConflict,
         }
     }
 
     pub(crate) const fn exit(&self) -> DaemonExit {
+        if matches!(self, Self::Settings(_)) {
+            return DaemonExit::Usage;
+        }
         let is_permanent = matches!(self, Self::Outdated(_) | Self::Removed(_));
         if is_permanent { DaemonExit::Permanent } else { DaemonExit::Failed }
     }

@@ -6,6 +6,7 @@ mod listeners;
 mod options;
 mod running;
 
+use std::fs::{self, File};
 use std::io;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -27,7 +28,7 @@ use warlock_runtime::tls::files::Files;
 use warlock_runtime::{http, resp};
 use warlock_settings::{BackendKind, Settings};
 use warlock_store::RedisFault;
-use warlock_wal::{AnchoredPath, Displaced, FsDisk, Identity};
+use warlock_wal::{AnchoredPath, Displaced, FsDisk, Identity, KEYRING_FILE};
 
 use crate::cluster::bootstrap_policy::Protection;
 use crate::cluster::{directory, rivals, start};
@@ -37,12 +38,20 @@ use listeners::{
 };
 use running::Running;
 
-/// Runs a node until it is told to stop. With `forget`, it discards its state below that slot.
-/// `on_open` gets the data directory once it is locked, before it is read.
+/// What a process gives its node besides the settings.
+pub(crate) struct Launch {
+    pub(crate) settings_file: Option<PathBuf>,
+    /// The node discards its state below this slot.
+    pub(crate) forget: Option<Slot>,
+    /// The settings after each reload.
+    pub(crate) reloads: std::sync::mpsc::Receiver<Settings>,
+}
+
+/// Runs a node until it is told to stop. `on_open` gets the data directory once it is locked,
+/// before it is read.
 pub(crate) fn run(
     settings: Settings,
-    settings_file: Option<PathBuf>,
-    forget: Option<Slot>,
+    launch: Launch,
     watcher: Watcher,
     on_open: impl FnOnce(&AnchoredPath) -> io::Result<()>,
 ) -> Result<(), RunError> {
@@ -50,7 +59,7 @@ pub(crate) fn run(
         .enable_all()
         .build_local(tokio::runtime::LocalOptions::default())?;
     let manager = Manager::of_this_process();
-    let node = run_node(settings, settings_file, forget, watcher, on_open, &manager);
+    let node = run_node(settings, launch, watcher, on_open, &manager);
     let outcome = runtime.block_on(node);
     match &outcome {
         Err(RunError::Restart(reason)) => manager.tell_restarting(reason),
@@ -62,8 +71,7 @@ pub(crate) fn run(
 
 async fn run_node(
     mut settings: Settings,
-    settings_file: Option<PathBuf>,
-    forget: Option<Slot>,
+    launch: Launch,
     mut watcher: Watcher,
     on_open: impl FnOnce(&AnchoredPath) -> io::Result<()>,
     manager: &Manager,
@@ -91,7 +99,8 @@ async fn run_node(
     let data_dir = disk.path().clone();
     on_open(&data_dir)?;
     let mut displaced = data_dir::watch(data_dir.clone())?;
-    let mut recovery = directory::recover(&settings, disk, forget, manager).map_err(unusable)?;
+    let mut recovery =
+        directory::recover(&settings, disk, launch.forget, manager).map_err(unusable)?;
     let listeners = Listeners { client, peer, http, gateway, etcd, certificates: Arc::clone(&tls) };
     settings.backend.name = recovery.reader.backend_name();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
@@ -112,8 +121,7 @@ async fn run_node(
     settings.node_id = recovery.identity.node();
     warlock_runtime::process::log::name(settings.node_id);
     watcher.start(recovery.snapshots.disk().slow_to_close());
-    let (file, is_reset) = (settings_file, forget.is_some());
-    let node = Running::start(&settings, file, listeners, access, recovery, is_reset, manager)?;
+    let node = Running::start(&settings, launch, listeners, access, recovery, manager)?;
     node.router.transport.set_watcher(watcher);
     let outcome = serve(node, &settings, &data_dir, displaced, &mut requested, manager).await;
     unless_stopped(outcome, requested, manager).await
@@ -133,7 +141,7 @@ async fn serve(
         () = requested => (true, Ok(())),
         Some(how) = displaced.recv() => (false, Err(data_dir::leave(settings, how))),
         Some(fatal) = node.fatals.recv() => {
-            let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute | Fatal::Moved);
+            let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute | Fatal::Moved | Fatal::Settings(_));
             (orderly, outcome_of(fatal, settings, data_dir, node_removed))
         }
         fault = redis::fault() => {
@@ -193,7 +201,12 @@ fn outcome_of(
 ) -> Result<(), RunError> {
     let path = settings.data_dir.clone();
     Err(match fatal {
-        Fatal::Retired => return removed.map_or(Ok(()), |why| Err(RunError::Removed(why))),
+        Fatal::Retired => {
+            forget_keys(data_dir);
+            return removed.map_or(Ok(()), |why| Err(RunError::Removed(why)));
+        }
+        Fatal::Settings(reason) => RunError::Settings(reason),
+        Fatal::Listed => Restart::Listed.into(),
         Fatal::Reset(below) => Restart::Reset(below).into(),
         Fatal::Renamed => Restart::Renamed.into(),
         Fatal::Moved => Restart::Moved.into(),
@@ -211,6 +224,17 @@ fn outcome_of(
         Fatal::Engine(error) => RunError::Engine(path, error),
         Fatal::Contested(reason) => RunError::Contested(path, reason),
     })
+}
+
+/// Deletes the keyring of a removed node, with which its machine could issue certificates.
+fn forget_keys(data_dir: &AnchoredPath) {
+    let removed = fs::remove_file(data_dir.join(KEYRING_FILE));
+    match removed.and_then(|()| File::open(data_dir)?.sync_all()) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::error!(%error, "cannot delete the file {KEYRING_FILE} in data_dir: do so");
+        }
+        Ok(()) | Err(_) => {}
+    }
 }
 
 /// The result of a run whose backing Redis has failed.

@@ -1,6 +1,5 @@
 //! Starts the threads and tasks of a recovered node, and stops them in order.
 
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -32,17 +31,18 @@ use warlock_runtime::tls::Certificates;
 use warlock_settings::{Durability, Settings};
 use warlock_wal::{AnchoredPath, FsDisk};
 
-use super::RunError;
 use super::listeners::Listeners;
 use super::options::{
     front_identity, front_limits, host_options, other_members, overview, reply_limits,
 };
+use super::{Launch, RunError};
 use crate::cluster::address::AddressKeeper;
 use crate::cluster::bootstrap::Bootstrapper;
 use crate::cluster::bootstrap_policy::{PolicyKeeper, Protection};
+use crate::cluster::edits::EditKeeper;
 use crate::cluster::join::Joiner;
 use crate::cluster::keys::KeyKeeper;
-use crate::cluster::{directory, rivals, start};
+use crate::cluster::{directory, founders, rivals, start};
 use crate::security;
 
 /// How long a stopping node waits for each step of its leadership transfer, on a LAN.
@@ -79,11 +79,10 @@ pub(super) struct Running {
 impl Running {
     pub(super) fn start(
         settings: &Settings,
-        settings_file: Option<PathBuf>,
+        Launch { settings_file, forget, reloads }: Launch,
         listeners: Listeners,
         (credentials, protection): (Credentials, Protection),
         recovery: Recovery<FsDisk>,
-        follows_reset: bool,
         manager: &Manager,
     ) -> Result<Self, RunError> {
         let recorded = recovery.membership.as_ref();
@@ -93,15 +92,18 @@ impl Running {
         let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
         let data_dir = &recovery.identity.disk().path().clone();
-        let hints = secure(settings, data_dir, &shared, &listeners, (&credentials, &protection))?;
+        let ((fatal, fatals), (stated, statements)) = (unbounded_channel(), unbounded_channel());
+        let edits =
+            EditKeeper::new(settings, data_dir, protection.founded_with(), reloads, fatal.clone());
+        let hints =
+            secure(settings, data_dir, &shared, &listeners, (&credentials, &protection), edits)?;
         let address = AddressKeeper::new(settings, &recovery, &shared);
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, requests), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
         let (disk_inbox, disk_events) = unbounded_channel();
-        let ((fatal, fatals), (stated, statements)) = (unbounded_channel(), unbounded_channel());
         let (handed_over, hand_overs) = unbounded_channel();
-        let options = host_options(settings, &membership, &recovery, follows_reset);
+        let options = host_options(settings, &membership, &recovery, forget.is_some());
         let Recovery { wal, snapshots, applier, roles, identity, life, incarnation, .. } = recovery;
         let replay = (recovery.replay, roles.acceptor.decided);
         let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
@@ -122,7 +124,6 @@ impl Running {
         let Listeners { client, gateway, etcd, http, certificates: tls, .. } = listeners;
         let etcd = etcd.map(|listener| (listener, hints.clone()));
         let (front, apis) = serve(settings, client, (gateway, etcd), own, &shared, tls, asks)?;
-        http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         let machine = equipped(machine, settings, data_dir, recovery.recorded);
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
@@ -137,6 +138,8 @@ impl Running {
         let keeper = PolicyKeeper::start(protection, &shared, &router);
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
         spawn_watchers(settings, &identity, address, &shared, &router);
+        founders::watch(settings, &identity, http.founder(), &router);
+        http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
         roles::spawn(&router, roles, replay, Reporter::new(manager.clone(), Arc::clone(&shared)));
         spawn_local(joiner.run(Rc::clone(&keeper), join_queue));
         spawn_local(Bootstrapper::new(settings, bootstrap, identity, keeper).run(statements));
@@ -245,9 +248,9 @@ fn secure(
     shared: &Arc<Shared>,
     listeners: &Listeners,
     (credentials, protection): (&Credentials, &Protection),
+    edits: EditKeeper,
 ) -> std::io::Result<SecurityHints> {
     shared.opening.set(protection.closure);
-    shared.opening.require_password(settings.security.password.is_some());
     let keyring = Arc::clone(credentials.keyring());
     listeners
         .certificates
@@ -258,6 +261,7 @@ fn secure(
         shared,
         Arc::clone(credentials.keyring()),
         &listeners.certificates,
+        edits,
     )?;
     let has_token = settings.cluster.token_file.is_some();
     Ok(SecurityHints { has_token, keyring: Arc::clone(credentials.keyring()) })

@@ -1,4 +1,4 @@
-//! The duties of a node for users and the audit trail that need files or random numbers.
+//! The duties of a node for users, edits and the audit trail that need files or random numbers.
 
 mod audit_file;
 pub(crate) mod reset_admin;
@@ -22,6 +22,7 @@ use warlock_wal::AnchoredPath;
 use self::audit_file::AuditFile;
 use self::reset_admin::Requests;
 use self::secrets::NodeSecrets;
+use crate::cluster::edits::EditKeeper;
 
 /// How often the thread looks for work.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -33,15 +34,16 @@ pub(crate) fn start(
     shared: &Arc<Shared>,
     keyring: Arc<Keyring>,
     certificates: &Arc<Certificates>,
+    edits: EditKeeper,
 ) -> io::Result<()> {
-    shared.exposure.get_or_init(|| exposure(settings));
+    edits.close(shared.exposure.get_or_init(|| exposure(settings)), shared);
     let secrets = NodeSecrets::new(settings, keyring, Arc::downgrade(certificates));
     shared.secrets.get_or_init(|| Box::new(secrets));
     let audit = settings.audit.file.as_deref().map(|path| data_dir.adopt(path));
     let audit = audit.as_ref().map(AuditFile::open).transpose()?;
     let (shared, requests) = (Arc::downgrade(shared), Requests::new(data_dir));
     let thread = thread::Builder::new().name("security".to_owned());
-    thread.spawn(move || run(&shared, audit, requests)).map(drop)
+    thread.spawn(move || run(&shared, audit, requests, edits)).map(drop)
 }
 
 fn exposure(settings: &Settings) -> Exposure {
@@ -63,12 +65,18 @@ fn exposure(settings: &Settings) -> Exposure {
     }
 }
 
-fn run(shared: &Weak<Shared>, mut audit: Option<AuditFile>, mut requests: Requests) {
+fn run(
+    shared: &Weak<Shared>,
+    mut audit: Option<AuditFile>,
+    mut requests: Requests,
+    mut edits: EditKeeper,
+) {
     let mut warned = Vec::new();
     while let Some(shared) = shared.upgrade().filter(|it| !it.stopping.load(Ordering::Acquire)) {
         if let Some(audit) = &mut audit {
             audit.follow(&shared.store);
         }
+        edits.step(&shared);
         // Before that, the state may be older than the users.
         if unready(&shared, clock::now()).is_none() {
             requests.serve(&shared);
@@ -78,7 +86,8 @@ fn run(shared: &Weak<Shared>, mut audit: Option<AuditFile>, mut requests: Reques
             }
             warned = warnings;
         }
+        let pause = if shared.opening.is_unsettled() { PERIOD / 10 } else { PERIOD };
         drop(shared);
-        thread::sleep(PERIOD);
+        thread::sleep(pause);
     }
 }

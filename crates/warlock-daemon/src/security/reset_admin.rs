@@ -18,14 +18,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use sha2::{Digest, Sha256};
 use warlock_node::Shared;
 use warlock_store::access::{Act, Change, Users, UsersChange};
-use warlock_wal::AnchoredPath;
+use warlock_wal::{AnchoredPath, ENROL_ADMIN_FILE, RESET_ADMIN_FILE};
 
 use super::secrets::random;
 
-/// The name of the request in the data directory.
-const FILE: &str = "reset-admin";
-/// The name of the request of `warlock-admin`.
-const ENROL_FILE: &str = "enrol-admin";
 const REQUEST_LENGTH_MAX: u64 = 1024;
 const NAME_LENGTH_MAX: usize = 128;
 
@@ -45,7 +41,7 @@ pub(crate) fn request(directory: &Path, user: &str) -> Result<String, String> {
     // If it cannot be opened, writing the request fails and says why.
     let directory =
         &AnchoredPath::open(directory).unwrap_or_else(|_| AnchoredPath::plain(directory));
-    let (password, path) = (hex::encode(random()?), directory.join(FILE));
+    let (password, path) = (hex::encode(random()?), directory.join(RESET_ADMIN_FILE));
     // Certificates have whole seconds. Within this one, earlier and later ones look alike.
     let date = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let next_second = Duration::from_secs(date().as_secs() + 1);
@@ -73,7 +69,7 @@ pub(crate) fn request(directory: &Path, user: &str) -> Result<String, String> {
 
 /// Puts a complete request into place, and returns the file that holds its lock.
 fn place(directory: &Path, content: &str) -> io::Result<File> {
-    if read_if_locked(&directory.join(FILE)).is_some() {
+    if read_if_locked(&directory.join(RESET_ADMIN_FILE)).is_some() {
         return Err(io::Error::other("another reset-admin is running"));
     }
     let mut draft = tempfile::NamedTempFile::new_in(directory)?;
@@ -81,7 +77,7 @@ fn place(directory: &Path, content: &str) -> io::Result<File> {
     // The command may run as root. The hash of 256 random bits is no secret.
     draft.as_file().set_permissions(Permissions::from_mode(0o644))?;
     draft.as_file().lock()?;
-    Ok(draft.persist(directory.join(FILE))?)
+    Ok(draft.persist(directory.join(RESET_ADMIN_FILE))?)
 }
 
 /// The content of a request whose command is still waiting.
@@ -110,7 +106,8 @@ impl Requests {
 
     /// Proposes the request, if there is one, or confirms it.
     pub(super) fn serve(&mut self, shared: &Shared) {
-        let (reset, enrol) = (self.directory.join(FILE), self.directory.join(ENROL_FILE));
+        let (reset, enrol) =
+            (self.directory.join(RESET_ADMIN_FILE), self.directory.join(ENROL_ADMIN_FILE));
         let (path, command, request) = match read_if_locked(&reset) {
             Some(request) => (reset, "warlockd reset-admin", Some(request)),
             None => (enrol.clone(), "root of a member", File::open(&enrol).ok().and_then(read)),
@@ -147,7 +144,7 @@ mod tests {
     #[test]
     fn a_request_counts_only_while_its_command_waits() {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join(FILE);
+        let path = directory.path().join(RESET_ADMIN_FILE);
         let waiting = place(directory.path(), "admin 00").unwrap();
         assert_eq!(read_if_locked(&path).as_deref(), Some("admin 00"));
         assert!(place(directory.path(), "other 11").is_err());

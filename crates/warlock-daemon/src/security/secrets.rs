@@ -77,11 +77,13 @@ impl Secrets for NodeSecrets {
         &self,
         authority: &Authority,
         user: &str,
+        earliest: Duration,
         lifetime: Duration,
     ) -> Result<(String, String), String> {
         let key = self.keyring.authority_key(&authority.fingerprint);
         let key = key.ok_or("this node lacks the key of the authority: ask another node")?;
-        authority::issue_client(authority, &key, user, lifetime).map_err(|it| it.to_string())
+        authority::issue_client(authority, &key, user, earliest, lifetime)
+            .map_err(|it| it.to_string())
     }
 
     fn certificate_seconds_left(&self) -> Vec<(&'static str, f64)> {

@@ -2,19 +2,27 @@
 //!
 //! There it would found a second cluster, join as a new node, or serve an old copy of its data. The
 //! note is outside the data directory, and has two lines: `data_dir`, and the mount point of its
-//! volume, which is empty if it has none. The package's `postrm` reads them too.
+//! volume, which is empty if it has none. The package's `postrm` reads them too. A third line says
+//! that the node has been in a cluster, so that it founds no other when its data is lost.
 
 use std::path::{Path, PathBuf};
-use std::{env, fs, io};
+use std::time::Duration;
+use std::{env, fs, io, thread};
 
 use warlock_runtime::process::files::{PRIVATE, replace};
-use warlock_wal::IDENTITY_FILE;
+use warlock_wal::{IDENTITY_FILE, holds_membership};
 
 use super::Unit;
 use super::mounts::is_volume;
 
 /// The units set it to the path of the note.
 const VARIABLE: &str = "_WARLOCK_VOLUME_NOTE";
+
+/// The third line of a note.
+const MEMBER: &str = "member";
+
+/// The time between two looks at a directory that has no cluster yet.
+const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 /// The file in which a node notes its volume.
 #[derive(Clone, Debug)]
@@ -30,14 +38,39 @@ impl VolumeNote {
         unit.variable(VARIABLE).filter(|it| !it.is_empty()).map(|it| Self(it.into()))
     }
 
+    /// Writes the note now, and again once the node has a cluster.
+    pub(crate) fn keep(self, data_dir: &Path) -> io::Result<()> {
+        self.record(data_dir)?;
+        if self.of_former_member().is_some() {
+            return Ok(());
+        }
+        let data_dir = data_dir.to_owned();
+        let wait = move || {
+            while !holds_membership(&data_dir) {
+                thread::sleep(LOOK_PAUSE);
+            }
+            // If the volume has gone, the node stops.
+            let _ = self.record(&data_dir);
+        };
+        thread::Builder::new().name("volume-note".to_owned()).spawn(wait).map(drop)
+    }
+
+    /// The path of the note, if that says that the node has been in a cluster.
+    pub(crate) fn of_former_member(&self) -> Option<PathBuf> {
+        (fs::read_to_string(&self.0).ok()?.lines().nth(2) == Some(MEMBER)).then(|| self.0.clone())
+    }
+
     /// Notes where the open data directory is. Fails if the volume has gone since the last look.
-    pub(crate) fn record(&self, data_dir: &Path) -> io::Result<()> {
+    fn record(&self, data_dir: &Path) -> io::Result<()> {
         if let Some(missing) = self.missing_volume(data_dir) {
             return Err(io::Error::other(missing));
         }
         let real = data_dir.canonicalize()?;
         let volume = real.ancestors().find(|it| is_volume(it)).unwrap_or(Path::new(""));
-        let text = format!("{}\n{}\n", data_dir.display(), volume.display());
+        let mut text = format!("{}\n{}\n", data_dir.display(), volume.display());
+        if holds_membership(data_dir) || self.of_former_member().is_some() {
+            text += &format!("{MEMBER}\n");
+        }
         if let Err(error) = replace(&self.0, text.as_bytes(), PRIVATE) {
             let note = self.0.display();
             tracing::warn!(%error, "cannot write {note}: the next start may not wait for a volume");
@@ -76,6 +109,19 @@ mod tests {
     use std::time::{Duration, SystemTime};
 
     use super::*;
+
+    #[test]
+    fn a_node_stays_a_former_member_when_its_data_is_lost() {
+        let directory = tempfile::tempdir().unwrap();
+        let (note, data) = (VolumeNote(directory.path().join("note")), directory.path());
+        note.record(data).unwrap();
+        assert_eq!(note.of_former_member(), None);
+        fs::write(data.join("membership"), "").unwrap();
+        note.record(data).unwrap();
+        fs::remove_file(data.join("membership")).unwrap();
+        note.record(data).unwrap();
+        assert_eq!(note.of_former_member(), Some(note.0.clone()));
+    }
 
     #[test]
     fn only_the_noted_directory_without_its_volume_and_without_newer_data_waits() {

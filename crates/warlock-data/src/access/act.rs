@@ -2,7 +2,9 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{PassChange, PlacementChange, TokenChange, TrustChange, Users, UsersChange};
+use super::{
+    Edit, PassChange, PlacementChange, Ports, TokenChange, TrustChange, Users, UsersChange,
+};
 use crate::log::entry::User;
 
 /// Changes that are applied together or not at all, and their entry in the audit trail.
@@ -55,6 +57,10 @@ pub enum Change {
         /// `None` removes the quota.
         max_bytes: Option<u64>,
     },
+    /// Marks the act as this edit of a node's settings. It is refused if that was applied before.
+    Edited(Edit),
+    /// Records the ports of a node, or forgets them.
+    Ports(u16, Option<Ports>),
 }
 
 impl UsersChange {

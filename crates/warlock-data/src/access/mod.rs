@@ -4,11 +4,13 @@
 //! and readers get the new one whole. Nothing here is a secret: passwords and tokens are hashes,
 //! and private keys are only named by their fingerprints.
 //!
-//! Acts also change the [`Placement`], which is a value of its own, and each [`Pass`].
+//! Acts also change the [`Placement`] and the [`Declarations`], which are values of their own, and
+//! each [`Pass`].
 
 mod act;
 mod apps;
 mod audit;
+mod declarations;
 mod passes;
 mod placement;
 mod policy;
@@ -24,6 +26,7 @@ use crate::log::entry::User;
 pub use act::{Act, Change};
 pub use apps::FORMER_HOSTS;
 pub use audit::AuditRecord;
+pub use declarations::{DECLARATIONS, Declarations, Edit, Ports};
 pub use passes::{Basis, Bearer, Pass, PassChange, PassKey, Term};
 pub use placement::{Placed, Placement, PlacementChange, Wishes};
 pub use policy::{CertificateField, Policy, Requirement};

@@ -59,11 +59,17 @@ pub enum TokenChange {
 }
 
 impl Tokens {
-    /// Applies a change at the log's date.
+    /// Applies a change at the log's date. With `are_uses_free`, a token admits a directory also
+    /// while there is no place for another token.
     ///
     /// # Errors
     /// The reply, if there are too many tokens or none with the id.
-    pub fn apply(&mut self, change: TokenChange, date_us: u64) -> Result<(), String> {
+    pub fn apply(
+        &mut self,
+        change: TokenChange,
+        date_us: u64,
+        are_uses_free: bool,
+    ) -> Result<(), String> {
         match change {
             TokenChange::Create { hash, ttl_s, uses: uses_left } => {
                 self.make_room(date_us)?;
@@ -75,7 +81,9 @@ impl Tokens {
                 let revoked = self.tokens.extract_if(.., |it| Token::id(&it.hash) == id);
                 revoked.last().ok_or(NO_SUCH_TOKEN)?;
             }
-            TokenChange::Claim { hash, directory } => self.claim(&hash, directory, date_us)?,
+            TokenChange::Claim { hash, directory } => {
+                self.claim(&hash, directory, date_us, are_uses_free)?
+            }
             TokenChange::Spend { hash, directory } => {
                 let is_it = |it: &&mut Token| (it.hash, it.directory) == (hash, Some(directory));
                 self.tokens.iter_mut().filter(is_it).for_each(|it| it.is_spent = true);
@@ -100,25 +108,30 @@ impl Tokens {
 
     /// Used and expired tokens stay until their place is needed, so that a refusal can say why.
     fn make_room(&mut self, date_us: u64) -> Result<(), String> {
-        if self.tokens.len() < JOIN_TOKENS {
-            return Ok(());
-        }
-        let over = self.tokens.iter().position(|it| it.is_spent || it.is_expired(date_us));
         let full = || {
             format!(
                 "ERR there are {JOIN_TOKENS} valid join tokens already: revoke one with \
                  `warlock-admin token revoke`"
             )
         };
-        self.tokens.remove(over.ok_or_else(full)?);
+        while self.tokens.len() >= JOIN_TOKENS {
+            let over = self.tokens.iter().position(|it| it.is_spent || it.is_expired(date_us));
+            self.tokens.remove(over.ok_or_else(full)?);
+        }
         Ok(())
     }
 
-    fn claim(&mut self, hash: &Fingerprint, directory: u128, date_us: u64) -> Result<(), String> {
+    fn claim(
+        &mut self,
+        hash: &Fingerprint,
+        directory: u128,
+        date_us: u64,
+        is_free: bool,
+    ) -> Result<(), String> {
         let is_open = |it: &&Token| it.directory.is_none() && !it.is_expired(date_us);
         let Some(open) = self.find(hash, directory).filter(is_open).cloned() else { return Ok(()) };
         if open.uses_left > 1 {
-            self.make_room(date_us)?;
+            self.make_room(date_us).or_else(|full| if is_free { Ok(()) } else { Err(full) })?;
             let mut rest = open.clone();
             rest.uses_left -= 1;
             self.tokens.push(rest);
@@ -160,12 +173,12 @@ mod tests {
     fn the_first_claim_in_time_binds_a_token() {
         let mut tokens = Tokens::default();
         for number in [1, 2] {
-            tokens.apply(create(number), SECOND).unwrap();
+            tokens.apply(create(number), SECOND, true).unwrap();
         }
-        tokens.apply(Spend { hash: [1; 32], directory: 7 }, SECOND).unwrap();
+        tokens.apply(Spend { hash: [1; 32], directory: 7 }, SECOND, true).unwrap();
         for directory in [7, 8] {
-            tokens.apply(Claim { hash: [1; 32], directory }, 11 * SECOND - 1).unwrap();
-            tokens.apply(Claim { hash: [2; 32], directory }, 11 * SECOND).unwrap();
+            tokens.apply(Claim { hash: [1; 32], directory }, 11 * SECOND - 1, true).unwrap();
+            tokens.apply(Claim { hash: [2; 32], directory }, 11 * SECOND, true).unwrap();
         }
         let uses = Vec::from_iter(tokens.iter().map(|it| (it.directory, it.is_spent)));
         assert_eq!(uses, [(Some(7), false), (None, false)]);
@@ -174,40 +187,53 @@ mod tests {
     #[test]
     fn a_token_admits_as_many_directories_as_it_has_uses() {
         let (mut tokens, hash) = (Tokens::default(), [10; 32]);
-        tokens.apply(Create { hash, ttl_s: 10, uses: 2 }, 0).unwrap();
+        tokens.apply(Create { hash, ttl_s: 10, uses: 2 }, 0, true).unwrap();
         for directory in [7, 7, 8, 9] {
-            tokens.apply(Claim { hash, directory }, 0).unwrap();
+            tokens.apply(Claim { hash, directory }, 0, true).unwrap();
         }
-        tokens.apply(Spend { hash, directory: 8 }, 0).unwrap();
+        tokens.apply(Spend { hash, directory: 8 }, 0, true).unwrap();
         let uses = Vec::from_iter(tokens.iter().map(|it| (it.directory, it.is_spent)));
         assert_eq!(uses, [(Some(7), false), (Some(8), true)]);
         assert_eq!(tokens.find(&hash, 8).unwrap().directory, Some(8));
-        tokens.apply(Revoke(Token::id(&hash)), 0).unwrap();
+        tokens.apply(Revoke(Token::id(&hash)), 0, true).unwrap();
         assert_eq!(tokens, Tokens::default());
+    }
+
+    #[test]
+    fn a_token_for_several_admits_them_among_the_most_tokens() {
+        let (mut tokens, hash) = (Tokens::default(), [200; 32]);
+        tokens.apply(Create { hash, ttl_s: 10, uses: 3 }, 0, true).unwrap();
+        (1..JOIN_TOKENS).for_each(|number| tokens.apply(create(number), 0, true).unwrap());
+        assert!(tokens.clone().apply(Claim { hash, directory: 7 }, 0, false).is_err());
+        for directory in [7, 8, 9] {
+            tokens.apply(Claim { hash, directory }, 0, true).unwrap();
+            assert_eq!(tokens.find(&hash, directory).unwrap().directory, Some(directory));
+        }
+        assert!(tokens.apply(create(100), 0, true).is_err());
     }
 
     #[test]
     fn a_revoked_token_is_gone() {
         let mut tokens = Tokens::default();
-        tokens.apply(create(10), 0).unwrap();
+        tokens.apply(create(10), 0, true).unwrap();
         let revoke = Revoke("0a0a0a0a0a0a".to_owned());
-        tokens.apply(revoke.clone(), 0).unwrap();
-        tokens.apply(Claim { hash: [10; 32], directory: 7 }, 0).unwrap();
+        tokens.apply(revoke.clone(), 0, true).unwrap();
+        tokens.apply(Claim { hash: [10; 32], directory: 7 }, 0, true).unwrap();
         assert_eq!(tokens, Tokens::default());
-        assert_eq!(tokens.apply(revoke, 0), Err(NO_SUCH_TOKEN.to_owned()));
+        assert_eq!(tokens.apply(revoke, 0, true), Err(NO_SUCH_TOKEN.to_owned()));
     }
 
     #[test]
     fn only_a_token_that_is_over_makes_room() {
         let mut tokens = Tokens::default();
         for number in 0..JOIN_TOKENS {
-            tokens.apply(create(number), 0).unwrap();
+            tokens.apply(create(number), 0, true).unwrap();
         }
-        assert!(tokens.apply(create(200), 0).unwrap_err().contains("token revoke"));
-        tokens.apply(Claim { hash: [5; 32], directory: 7 }, 0).unwrap();
-        tokens.apply(Spend { hash: [5; 32], directory: 7 }, 0).unwrap();
-        tokens.apply(create(200), 0).unwrap();
-        tokens.apply(create(201), 10 * SECOND).unwrap();
+        assert!(tokens.apply(create(200), 0, true).unwrap_err().contains("token revoke"));
+        tokens.apply(Claim { hash: [5; 32], directory: 7 }, 0, true).unwrap();
+        tokens.apply(Spend { hash: [5; 32], directory: 7 }, 0, true).unwrap();
+        tokens.apply(create(200), 0, true).unwrap();
+        tokens.apply(create(201), 10 * SECOND, true).unwrap();
         assert_eq!(tokens.iter().count(), JOIN_TOKENS);
         assert!(tokens.find(&[5; 32], 7).is_none() && tokens.find(&[0; 32], 7).is_none());
     }

@@ -137,6 +137,22 @@ impl Users {
         Ok(Account::new(number.unwrap_or(self.newest), name))
     }
 
+    /// Whether a change would leave the users as they are.
+    #[must_use]
+    pub fn has(&self, change: &UsersChange) -> bool {
+        match change {
+            UsersChange::Set { name, rules } => {
+                self.named(name.as_bytes()).is_some_and(|account| {
+                    account.clone().with_rules(rules).is_ok_and(|new| new.line() == account.line())
+                })
+            }
+            UsersChange::Delete(names) => {
+                names.iter().all(|it| self.named(it.as_bytes()).is_none())
+            }
+            UsersChange::Replace(_) => false,
+        }
+    }
+
     /// The account whose rights `user` has now.
     ///
     /// # Errors

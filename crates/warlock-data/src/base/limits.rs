@@ -523,6 +523,10 @@ pub const USER_COMMAND_RULES: usize = 1024;
 /// Limit (cluster): Valid join tokens. A further one is refused until you revoke one.
 pub const JOIN_TOKENS: usize = 64;
 
+/// Values of edited settings that a cluster remembers: two for each user of a full users file, and
+/// some more.
+pub const EDITS_KEPT: usize = 2 * USERS_MAX + 64;
+
 /// Limit (users): HTTP tokens of one user, and likewise tickets. The one that expires first ends.
 pub const PASSES_PER_USER: usize = 1024;
 

@@ -215,6 +215,12 @@ features! {
     /// The state has the addresses at which users of the etcd API have logged in, and each may
     /// renew the leases of its user.
     EtcdLoginAddresses since 6,
+    /// The state has the edits of the nodes' settings, and their ports.
+    Declarations since 6,
+    /// Deleting a user revokes its certificates.
+    RevokingDeletions since 6,
+    /// The use of a join token needs no place among the valid tokens.
+    FreeTokenUses since 6,
 }
 
 #[cfg(test)]

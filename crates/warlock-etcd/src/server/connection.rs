@@ -3,9 +3,11 @@
 use std::convert::Infallible;
 use std::net::{self, SocketAddr};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -14,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use warlock_bridge::auth::Caller;
+use warlock_bridge::link::Peer;
 use warlock_bridge::listener::{Encryption, open};
 
 use super::authority::AnyAuthority;
@@ -54,11 +57,17 @@ pub(super) async fn run(
     else {
         return;
     };
-    let caller = Caller::of_peer(&api.gateway, &peer);
-    let client = Arc::new(Client { api, peer, seat, caller, confirmation: OnceCell::new() });
+    let client_of = move |peer: Peer| {
+        let (caller, confirmation) = (Caller::of_peer(&api.gateway, &peer), OnceCell::new());
+        Arc::new(Client { api: Arc::clone(&api), peer, seat: seat.clone(), caller, confirmation })
+    };
+    let (client, forwarded) = (client_of(peer), OnceLock::new());
     let stop = conditions.interruption(false);
-    let service = service_fn(move |request| {
-        routes::answer(request, Arc::clone(&client), conditions.clone())
+    let service = service_fn(move |request: Request<Incoming>| {
+        let remote = || client_of(Peer { is_local: false, ..client.peer.clone() });
+        let is_forwarded = client.peer.is_local && Peer::is_forwarded(request.headers());
+        let client = if is_forwarded { forwarded.get_or_init(remote) } else { &client };
+        routes::answer(request, Arc::clone(client), conditions.clone())
             .map(Ok::<_, Infallible>)
             .boxed()
     });

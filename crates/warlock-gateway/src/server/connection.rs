@@ -56,8 +56,9 @@ pub(super) async fn run<R: Responder>(
             request.extensions_mut().insert(port.clone());
         }
         own.activity().phase = Phase::Running;
-        let (responder, peer, seat, visit) =
+        let (responder, mut peer, seat, visit) =
             (Arc::clone(&responder), peer.clone(), Arc::clone(&own), visit.clone());
+        peer.is_local = peer.is_local && !Peer::is_forwarded(request.headers());
         visit.set_open_ended(false);
         async move {
             let response = responder.answer(request, peer, seat).await;

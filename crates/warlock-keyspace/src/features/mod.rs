@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod clients;
+pub mod declarations;
 pub mod etcd;
 pub mod eviction;
 pub mod export;

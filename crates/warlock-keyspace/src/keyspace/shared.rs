@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
-use warlock_data::access::{Access, AuditRecord, Pass, PassKey, Placement};
+use warlock_data::access::{Access, AuditRecord, Declarations, Pass, PassKey, Placement};
 use warlock_data::base::deadline::Clock;
 use warlock_data::base::limits::{
     DATABASES, MEMORY_PER_WORK, PARTS, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES,
@@ -127,6 +127,7 @@ pub struct Security {
     /// The stored records, oldest first.
     pub audit: RwLock<VecDeque<AuditRecord>>,
     pub placement: RwLock<Arc<Placement>>,
+    pub declarations: RwLock<Arc<Declarations>>,
     pub passes: RwLock<Passes>,
 }
 
@@ -151,6 +152,11 @@ impl Security {
     /// Which nodes should hold a read lease, and their priorities.
     pub fn placement(&self) -> Arc<Placement> {
         Arc::clone(&self.placement.read())
+    }
+
+    /// The edits of the nodes' settings, and their ports.
+    pub fn declarations(&self) -> Arc<Declarations> {
+        Arc::clone(&self.declarations.read())
     }
 
     /// The token or ticket with this key. It may have expired.

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use warlock_store::Reader;
-use warlock_store::entry::User;
 
 /// Whom a node refuses, and until when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +24,8 @@ pub enum Until {
     Member,
     /// The log has applied the bootstrap policy with this id.
     Founded(u128),
-    /// Clients need a password, as the settings of the node ask.
-    Password,
+    /// The state has the edits of the node's settings, and is no more open than they are (A17).
+    Settled,
     /// This sole voter is at its recorded address, so that no copy of it serves as well.
     Addressed {
         /// Another node with the same data directory answers there.
@@ -40,14 +39,16 @@ pub struct Opening {
     /// Spares an open node the lock.
     is_closed: AtomicBool,
     reasons: Mutex<Reasons>,
+    /// The state had all that a master had decided when the status was last published.
+    is_current: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 struct Reasons {
     closure: Option<Closure>,
-    /// The node is also closed whenever its state lets clients in without a login.
-    needs_password: bool,
-    /// It counts once the other reasons are gone.
+    /// It lasts until the node is [settled](Until::Settled).
+    unsettled: Option<Closure>,
+    /// It counts once `closure` is gone.
     misplacement: Option<Until>,
 }
 
@@ -59,11 +60,27 @@ impl Opening {
         self.publish(&own);
     }
 
-    /// Says whether the node serves only a state in which clients must log in.
-    pub fn require_password(&self, needs_password: bool) {
+    /// Closes the node until it is [settled](Until::Settled), totally or not. `None` ends that.
+    pub fn set_unsettled(&self, is_total: Option<bool>) {
         let mut own = self.reasons.lock();
-        own.needs_password = needs_password;
+        own.unsettled = is_total.map(|is_total| Closure { is_total, until: Until::Settled });
         self.publish(&own);
+    }
+
+    /// Whether the node waits until it is [settled](Until::Settled).
+    pub fn is_unsettled(&self) -> bool {
+        self.reasons.lock().unsettled.is_some()
+    }
+
+    pub(crate) fn note_current(&self, is_current: bool) {
+        self.is_current.store(is_current, Ordering::Release);
+    }
+
+    /// Whether the settings can be compared with the state: it is current, and has its bootstrap
+    /// policy.
+    pub fn can_settle(&self, store: &Reader) -> bool {
+        let is_pending = |it: Closure| matches!(it.until, Until::Member | Until::Founded(_));
+        self.is_current.load(Ordering::Acquire) && !self.closure(store).is_some_and(is_pending)
     }
 
     /// Says whether the node waits until it is [addressed](Until::Addressed).
@@ -74,7 +91,8 @@ impl Opening {
     }
 
     fn publish(&self, own: &Reasons) {
-        let is_closed = own.closure.is_some() || own.needs_password || own.misplacement.is_some();
+        let is_closed =
+            own.closure.is_some() || own.unsettled.is_some() || own.misplacement.is_some();
         self.is_closed.store(is_closed, Ordering::Release);
     }
 
@@ -86,15 +104,14 @@ impl Opening {
         }
         let (mut own, access) = (self.reasons.lock(), store.access());
         own.closure.take_if(|it| match it.until {
-            Until::Member | Until::Password | Until::Addressed { .. } => false,
+            Until::Member | Until::Settled | Until::Addressed { .. } => false,
             Until::Founded(id) => access.founded == Some(id),
         });
         self.publish(&own);
-        if own.needs_password && access.users.acting(User::ANONYMOUS).is_ok() {
-            let until = own.closure.map_or(Until::Password, |it| it.until);
-            return Some(Closure { is_total: true, until });
-        }
-        own.closure.or(own.misplacement.map(|until| Closure { is_total: true, until }))
+        let misplacement = own.misplacement.map(|until| Closure { is_total: true, until });
+        let mut first = own.closure.or(misplacement).or(own.unsettled)?;
+        first.is_total |= own.unsettled.is_some_and(|it| it.is_total);
+        Some(first)
     }
 }
 
@@ -105,28 +122,27 @@ impl Closure {
         match self.until {
             Until::Member => {
                 "this node is closed until it has founded or joined a cluster: run warlock-admin \
-                 on its machine, with a loopback address, or read its log"
+                 on its machine, with a loopback address, or read its log [no-cluster-yet]"
             }
             Until::Founded(_) => {
                 "this node is closed until the security settings of its new cluster are in force, \
                  which needs all initial members"
             }
-            Until::Password => {
-                "this node is closed until its cluster has a password, because security.password \
-                 is set. A master with that setting sets it; or run CONFIG SET requirepass on \
-                 another node"
+            Until::Settled => {
+                "this node is closed until its cluster has the security settings of this node, \
+                 which needs a master"
             }
             Until::Addressed { is_copy: false } => {
                 "this node serves no applications, because it is the only voter and is not at its \
                  recorded address: see `sudo warlock-admin status`. If the machine has moved, run \
                  `sudo warlock-admin readdress` on it. If it is a copy of another machine, run \
-                 `sudo warlock-admin join --yes TOKEN`"
+                 `sudo warlock-admin join --yes TOKEN` [misplaced]"
             }
             Until::Addressed { is_copy: true } => {
                 "this node serves no applications, because it is a copy of a node that still runs \
                  at the address in `sudo warlock-admin status`. To make it a second member, run \
                  `sudo warlock-admin join --yes TOKEN`. To replace the original, stop that, and \
-                 run `sudo warlock-admin readdress`"
+                 run `sudo warlock-admin readdress` [copied-node]"
             }
         }
     }

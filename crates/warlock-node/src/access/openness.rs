@@ -76,6 +76,12 @@ impl Openness<'_> {
             .or(is_protected.then_some(Demand::Protected))
     }
 
+    /// Whether a stranger on the network would be served, or admitted as a node.
+    #[must_use]
+    pub fn is_open(self) -> bool {
+        [Port::Clients, Port::Peers].into_iter().any(|port| self.demand(port, false).is_none())
+    }
+
     /// What a stranger on the network can change. Empty if the node is closed.
     #[must_use]
     pub fn warnings(self, exposure: &Exposure) -> Vec<&'static str> {
@@ -92,7 +98,8 @@ impl Openness<'_> {
 
     /// Whether an administrator can log in on a node (A9). The state machine also refuses to lose
     /// the last one, but knows neither the listeners nor the files of a node.
-    pub(crate) fn admits_administrator(self, exposure: &Exposure) -> bool {
+    #[must_use]
+    pub fn admits_administrator(self, exposure: &Exposure) -> bool {
         let Access { policy, users, trust, .. } = self.0;
         let takes_certificates = policy.certificate_user != CertificateField::Off
             && (trust.has_keys() || exposure.takes_certificates);

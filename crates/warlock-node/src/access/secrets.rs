@@ -25,11 +25,13 @@ pub trait Secrets: Debug + Send + Sync + 'static {
     /// Makes a secret for the cluster, and stores it durably.
     fn new_secret(&self) -> Result<Fingerprint, String>;
 
-    /// Issues a client certificate for `user`. Returns it and its private key, both in PEM.
+    /// Issues a client certificate for `user`, dated no earlier than this Unix time. Returns it and
+    /// its private key, both in PEM.
     fn issue(
         &self,
         authority: &Authority,
         user: &str,
+        earliest: Duration,
         lifetime: Duration,
     ) -> Result<(String, String), String>;
 

@@ -28,6 +28,10 @@ pub enum Fatal {
     Renamed,
     /// The node has another address: restart with it.
     Moved,
+    /// `cluster.founders_file` lists this node: restart as a founder.
+    Listed,
+    /// The cluster cannot take the settings of this node. The text gives the remedy.
+    Settings(String),
     /// No cluster admits the node.
     NotAdmitted(String),
     /// Another cluster continues from the same state. The text gives the remedy.

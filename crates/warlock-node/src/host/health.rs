@@ -143,6 +143,8 @@ impl Health {
         status.feature_version = self.shared.store.feature_version();
         transfers.describe(&mut status);
         self.describe_read_lease(now, &mut status);
+        let is_current = status.unready.is_none() && status.is_level();
+        self.shared.opening.note_current(is_current && !self.shared.is_below_floor());
         status.unready = status.unready.or_else(|| self.overview.waiting_for_vote(now));
         let awaits_floor = || self.shared.is_below_floor().then(|| floor::reason(&status));
         status.unready = status.unready.clone().or_else(awaits_floor);

@@ -123,7 +123,10 @@ impl Node for Host {
     }
 
     fn connect_shared(&self, first: &Peer) -> io::Result<UnixStream> {
-        self.relay.connect(first.address, Origin { is_tls: first.is_tls, ..Origin::SHARED })
+        self.relay.connect(
+            first.address,
+            Origin { is_local: first.is_local, is_tls: first.is_tls, ..Origin::SHARED },
+        )
     }
 
     fn user_of(&self, peer: &Peer) -> String {

@@ -75,5 +75,11 @@ pub(super) fn user_of(shared: &Shared, peer: &Peer) -> String {
 
 fn origin_of(peer: &Peer) -> Origin {
     let app_user = peer.app.as_ref().map(|app| app.user.clone());
-    Origin { is_tls: peer.is_tls, certificate: certificate_of(peer), app_user, ..Origin::default() }
+    Origin {
+        is_local: peer.is_local,
+        is_tls: peer.is_tls,
+        certificate: certificate_of(peer),
+        app_user,
+        ..Origin::default()
+    }
 }

@@ -23,6 +23,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use parking_lot::Mutex;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
@@ -57,7 +58,11 @@ struct Sources {
     node: OnceLock<(Arc<Shared>, Arc<Metrics>, SecurityHints)>,
     gateway: OnceLock<Arc<Statistics>>,
     arrival: Arrival,
+    founder: Founder,
 }
+
+/// The line for `cluster.founders_file`, while the node could found a cluster.
+pub type Founder = Arc<Mutex<Option<String>>>;
 
 impl Sources {
     /// Why a node that is starting is not ready.
@@ -84,8 +89,9 @@ pub fn start(listener: TcpListener, certificates: Arc<Certificates>) -> io::Resu
         tokio::net::TcpListener::from_std(listener)?
     };
     let encryption = Arc::new(PortTls(Arc::clone(&certificates), |current| &current.for_http));
-    let (awaits_backend, node, gateway, arrival) = Default::default();
-    let sources = Arc::new(Sources { certificates, awaits_backend, node, gateway, arrival });
+    let (awaits_backend, node, gateway, arrival, founder) = Default::default();
+    let sources =
+        Arc::new(Sources { certificates, awaits_backend, node, gateway, arrival, founder });
     let router = Router::new()
         .route("/", get(status_page))
         .route("/metrics", get(metrics_text))
@@ -93,6 +99,7 @@ pub fn start(listener: TcpListener, certificates: Arc<Certificates>) -> io::Resu
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
         .route("/readyz/peers", get(readyz_with_peers))
+        .route("/founder", get(founder_line))
         .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
         .with_state(Arc::clone(&sources));
     let (stop, stopped) = oneshot::channel();
@@ -114,6 +121,11 @@ impl HttpServer {
 
     pub fn show_gateway(&self, statistics: Arc<Statistics>) {
         self.sources.gateway.get_or_init(|| statistics);
+    }
+
+    /// What `/founder` shows once the node runs.
+    pub fn founder(&self) -> Founder {
+        Arc::clone(&self.sources.founder)
     }
 
     /// Shows the running node from now on.
@@ -209,6 +221,15 @@ async fn metrics_text(State(sources): State<Arc<Sources>>, headers: HeaderMap) -
             (headers, format.render(text)).into_response()
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+/// 200 with the line of a node that waits for `cluster.founders_file`, or 409 from any other.
+async fn founder_line(State(sources): State<Arc<Sources>>) -> (StatusCode, String) {
+    match (sources.node.get(), sources.founder.lock().clone()) {
+        (None, _) => (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", sources.phase())),
+        (Some(_), Some(line)) => (StatusCode::OK, line),
+        (Some(_), None) => (StatusCode::CONFLICT, "this node founds no cluster\n".to_owned()),
     }
 }
 

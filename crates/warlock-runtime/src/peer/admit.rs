@@ -7,6 +7,7 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use warlock_errors::Phrase;
+use warlock_node::client::Endpoint;
 use warlock_node::{
     BootstrapReply, Credential, JoinReply, JoinRequest, JoinToken, Rejection, StartRejection,
 };
@@ -317,7 +318,8 @@ async fn answer(
             if let Err(mismatch) = program {
                 return Ok(Reply::Join(JoinReply::Refused(mismatch.to_string()), None));
             }
-            let is_local = stream.socket().peer_addr()?.ip().to_canonical().is_loopback();
+            let (from, to) = (stream.socket().peer_addr()?, stream.socket().local_addr()?);
+            let is_local = Endpoint::from(from).is_local_to(to.into());
             let credential = match token {
                 Some(_) if session.is_none() => return Err(HandshakeError::Malformed.into()),
                 Some(token) => Credential::Token(JoinToken::hash(&token)),

@@ -96,7 +96,9 @@ impl Manager {
 
     /// The same for a node that has just learned of its removal. `warlock-admin join` reads it.
     pub fn tell_removed(&self) {
-        self.tell("STOPPING=1\nSTATUS=stopping: this node was removed from the cluster\n");
+        self.tell(
+            "STOPPING=1\nSTATUS=stopping: this node was removed from the cluster [node-removed]\n",
+        );
     }
 
     /// Reports that the process will execute itself again. For the manager the service stays

@@ -39,7 +39,7 @@ impl Relay {
         let (near, far) = UnixStream::pair()?;
         far.set_nonblocking(true)?;
         let peer = Endpoint::Tcp(peer);
-        let origin = Origin { is_local: peer.is_local(), is_gateway: true, ..origin };
+        let origin = Origin { is_gateway: true, ..origin };
         let relayed = Box::new(Relayed { origin, local: self.local });
         let wire = Wire::Relayed(mio::net::UnixStream::from_std(far), relayed);
         let worker = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();

@@ -102,7 +102,8 @@ impl Stream {
         if let Wire::Relayed(_, relayed) = &self.wire {
             return relayed.origin.clone();
         }
-        let (is_local, is_unix) = (self.peer.is_local(), self.peer.is_unix());
+        let (is_local, is_unix) =
+            (self.peer.is_local_to(self.wire.local(self.peer)), self.peer.is_unix());
         Origin { is_local, is_unix, ..Origin::default() }
     }
 

@@ -45,15 +45,16 @@ pub fn generate() -> Result<(Authority, String), IssueError> {
     Ok((Authority { pem: certificate.pem(), fingerprint }, key.serialize_pem()))
 }
 
-/// Makes a certificate that names `user` as its common name and as a URI. Returns it with its
-/// private key, both in PEM.
+/// Makes a certificate that names `user` as its common name and as a URI, dated no earlier than the
+/// Unix time `earliest`. Returns it with its private key, both in PEM.
 pub fn issue_client(
     authority: &Authority,
     key_pem: &str,
     user: &str,
+    earliest: Duration,
     lifetime: Duration,
 ) -> Result<(String, String), IssueError> {
-    let mut params = parameters(user, date(), lifetime.min(AUTHORITY_LIFETIME));
+    let mut params = parameters(user, date().max(earliest), lifetime.min(AUTHORITY_LIFETIME));
     params.subject_alt_names = vec![SanType::URI(uri_of(user).try_into()?)];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     let (certificate, key) = sign(&params, authority, key_pem)?;

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
+use warlock_client::internal::pem::{Certificates, private_key};
 use warlock_node::access::status::CertificateNotice;
 use warlock_settings::TlsSettings;
 
@@ -84,6 +84,12 @@ impl Files {
     /// The certificates that have expired, or soon will.
     pub fn notices(&self) -> Vec<CertificateNotice> {
         Dates::of(&self.loaded, &[]).iter().filter_map(|it| it.notice(date())).collect()
+    }
+
+    /// Names the sections of the files that are not read.
+    pub fn skipped(&self) -> Vec<String> {
+        let groups = [&self.own, &self.clients, &self.etcd, &self.peers].into_iter().flatten();
+        groups.flat_map(|group| group.contents[0].skipped()).collect()
     }
 
     /// Why clients or peers would refuse the certificate, apart from its dates.
@@ -175,6 +181,9 @@ impl Group {
     ) -> Option<Result<&'static str, FileError>> {
         let before = std::mem::replace(&mut self.refusal, verdict.clone().err());
         self.is_loaded = verdict.is_ok();
+        if self.is_loaded {
+            self.contents[0].skipped().iter().for_each(|it| tracing::warn!("{it}"));
+        }
         (self.is_loaded || before != self.refusal)
             .then(|| verdict.map(|()| self.contents[0].setting))
     }
@@ -186,7 +195,7 @@ impl Group {
     fn certified_key(&self) -> Result<Arc<CertifiedKey>, FileError> {
         let (certificate, key) = (&self.contents[0], &self.contents[1]);
         let chain = certificate.certificates()?;
-        let private = PrivateKeyDer::from_pem_slice(key.bytes()?).map_err(|_| {
+        let private = private_key(key.bytes()?).ok_or_else(|| {
             key.error("it has no complete private key in PEM. Remove a passphrase: openssl pkey")
         })?;
         let private = provider().key_provider.load_private_key(private).map_err(|_| {
@@ -230,15 +239,14 @@ impl Content {
         self.bytes.as_deref().map_err(|reason| self.error(reason))
     }
 
-    /// At least one. The parser's own messages are left out: they may quote a line of a key.
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, FileError> {
-        match CertificateDer::pem_slice_iter(self.bytes()?).collect::<Result<Vec<_>, _>>() {
-            Ok(certificates) if certificates.is_empty() => {
-                Err(self.error("it has no certificate in PEM (-----BEGIN CERTIFICATE-----)"))
-            }
-            Ok(certificates) => Ok(certificates),
-            Err(_) => Err(self.error("its PEM is incomplete or damaged")),
-        }
+        Certificates::parse(self.bytes()?).map(|it| it.all).map_err(|why| self.error(why))
+    }
+
+    fn skipped(&self) -> Vec<String> {
+        let found = self.bytes().ok().and_then(|it| Certificates::parse(it).ok());
+        let name = |it| format!("{} = {} is read without {it}", self.setting, self.path.display());
+        found.unwrap_or_default().skipped.into_iter().map(name).collect()
     }
 
     fn error(&self, reason: impl Into<String>) -> FileError {

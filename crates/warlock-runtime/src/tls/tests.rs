@@ -122,10 +122,10 @@ fn a_rotation_takes_effect_as_soon_as_it_is_applied() {
         }
     };
     let (old, key) = node.add_authority(&mut applier);
-    let old_user = authority::issue_client(&old, &key, "app", HOUR).unwrap();
+    let old_user = authority::issue_client(&old, &key, "app", Duration::ZERO, HOUR).unwrap();
     assert!(works(&old.pem, Some(&old_user)));
     let (new, key) = node.add_authority(&mut applier);
-    let new_user = authority::issue_client(&new, &key, "app", HOUR).unwrap();
+    let new_user = authority::issue_client(&new, &key, "app", Duration::ZERO, HOUR).unwrap();
     let both = format!("{}{}", old.pem, new.pem);
     assert!(works(&old.pem, Some(&old_user)) && works(&both, Some(&new_user)));
     file_becomes(&both);
@@ -142,7 +142,8 @@ fn a_rotation_takes_effect_as_soon_as_it_is_applied() {
 fn a_client_certificate_names_its_user_twice() {
     let (authority, key) = authority::generate().unwrap();
     for user in ["app", "spiffe://a/b", "100%41", "gr\u{fc}n#?"] {
-        let (certificate, _) = authority::issue_client(&authority, &key, user, HOUR).unwrap();
+        let (certificate, _) =
+            authority::issue_client(&authority, &key, user, Duration::ZERO, HOUR).unwrap();
         let names = subject::names(&der(&certificate)).unwrap();
         assert_eq!((names.common_name, names.uris), (Some(user.into()), vec![user.into()]));
     }
@@ -165,11 +166,11 @@ fn no_certificate_of_a_node_logs_in() {
     let own = (read("cert.pem"), read("key.pem"));
     assert!(subject::names(&der(&own.0)).unwrap().common_name.is_some());
     assert_eq!(handshake(&current, &authority.pem, Some(&own)), Ok(None));
-    let user = authority::issue_client(&authority, &key, "app", HOUR).unwrap();
+    let user = authority::issue_client(&authority, &key, "app", Duration::ZERO, HOUR).unwrap();
     let names = handshake(&current, &authority.pem, Some(&user)).unwrap().unwrap();
     assert_eq!(names.common_name.as_deref(), Some("app"));
     let (stranger, key) = authority::generate().unwrap();
-    let user = authority::issue_client(&stranger, &key, "app", HOUR).unwrap();
+    let user = authority::issue_client(&stranger, &key, "app", Duration::ZERO, HOUR).unwrap();
     assert!(handshake(&current, &authority.pem, Some(&user)).is_err());
 }
 

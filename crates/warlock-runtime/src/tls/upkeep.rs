@@ -8,7 +8,7 @@ use std::{fs, thread};
 use warlock_node::LogThrottle;
 use warlock_node::access::status::CertificateNotice;
 use warlock_settings::Settings;
-use warlock_wal::AnchoredPath;
+use warlock_wal::{AnchoredPath, CA_FILE};
 
 use super::Certificates;
 use super::files::Files;
@@ -17,10 +17,7 @@ use super::limits::NOTICE_REPEATED;
 use crate::process::clock;
 use crate::process::files::replace;
 
-/// The file in the data directory with the built-in authorities that are trusted.
-const BUNDLE_FILE: &str = "ca.pem";
-
-/// How far [`BUNDLE_FILE`] lags behind the state.
+/// How far [`CA_FILE`] lags behind the state.
 const STEP: Duration = Duration::from_millis(100);
 
 /// Steps between two readings of the files. A change is in force after two readings.
@@ -32,13 +29,14 @@ pub(super) struct Upkeep {
     advertised: [String; 2],
     /// The notices that the log has, and since when.
     told: (Vec<CertificateNotice>, Instant),
-    /// What [`BUNDLE_FILE`] is known to hold.
+    /// What [`CA_FILE`] is known to hold.
     bundle: String,
     failures: LogThrottle,
 }
 
 impl Upkeep {
     pub(super) fn new(files: Files, hosts: Hosts, settings: &Settings) -> Self {
+        files.skipped().iter().for_each(|it| tracing::warn!("{it}"));
         let (advertised, told) = (settings.advertised_hosts(), (Vec::new(), Instant::now()));
         let (bundle, failures) = Default::default();
         Self { files, hosts, advertised, told, bundle, failures }
@@ -87,7 +85,7 @@ impl Upkeep {
         if bundle == self.bundle {
             return;
         }
-        let path = &data_dir.join(BUNDLE_FILE);
+        let path = &data_dir.join(CA_FILE);
         let written = match fs::read_to_string(path).is_ok_and(|found| found == bundle) {
             true => Ok(()),
             false => replace(path, bundle.as_bytes(), 0o644),

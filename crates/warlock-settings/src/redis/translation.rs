@@ -212,9 +212,6 @@ impl Draft {
     fn complete(&mut self) {
         self.set("node_id", "1".into(), &Place::Default, "");
         self.set("cluster.start", "bootstrap".into(), &Place::Default, "a cluster of one node");
-        if !self.entries.contains_key("security.protected") {
-            self.set("security.protected", "on".into(), &Place::Default, "the default of Redis");
-        }
         let Some(dir) = self.entries.get_mut("data_dir") else { return };
         dir.comment = "dir; `warlock-admin import` loads its dump.rdb".to_owned();
         // Redis opens its files from there.

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use warlock_data::access::{
-    ACCESS, Access, Account, Act, CertificateField, Change, PassChange, PlacementChange, Term,
-    TokenChange,
+    ACCESS, Access, Account, Act, CertificateField, Change, Declarations, PassChange,
+    PlacementChange, Term, TokenChange,
 };
 use warlock_data::base::version::Feature;
 use warlock_keyspace::features::settings::{self, Exists, get, put};
-use warlock_keyspace::features::{audit, etcd, passes, placement, quotas};
+use warlock_keyspace::features::{audit, declarations, etcd, passes, placement, quotas};
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::settings::Settings;
 use warlock_resp::ReplyWriter;
@@ -16,10 +16,12 @@ use warlock_resp::ReplyWriter;
 use crate::commands::table::authorize_name;
 
 /// What an act would bring about.
+#[derive(Default)]
 struct Draft {
     access: Access,
     settings: Option<Settings>,
     placed: Vec<PlacementChange>,
+    declarations: Option<Declarations>,
     /// The reply, if that is not `OK`.
     count: Option<i64>,
 }
@@ -49,6 +51,7 @@ pub(super) fn load(keyspace: &mut Keyspace) {
     publish(keyspace, access);
     audit::load(keyspace);
     placement::load(keyspace);
+    declarations::load(keyspace);
     passes::load(keyspace);
 }
 
@@ -93,12 +96,12 @@ fn try_apply(
     }
     let is_only_a_record = changes.is_empty();
     let is_restored = changes.contains(&Change::Restored);
-    let mut draft =
-        Draft { access: Access::clone(&before), settings: None, placed: Vec::new(), count: None };
+    let mut draft = Draft { access: Access::clone(&before), ..Draft::default() };
     for change in changes {
         draft.add(change, keyspace, exists)?;
     }
-    let Draft { access, settings, placed, count } = draft;
+    draft.revoke_deleted(&before, keyspace)?;
+    let Draft { access, settings, placed, declarations, count } = draft;
     let has_changed = access != *before;
     if has_changed {
         if has_admin(&before) && !has_admin(&access) {
@@ -116,7 +119,8 @@ fn try_apply(
     if let Some(settings) = settings {
         settings::store(keyspace, &settings, exists);
     }
-    let has_changed = placement::change(keyspace, &placed) || has_changed;
+    let has_changed = placement::change(keyspace, &placed) || has_changed || declarations.is_some();
+    declarations.into_iter().for_each(|it| declarations::store(keyspace, it));
     if !text.is_empty() && (has_changed || is_only_a_record || command.is_some()) {
         audit::append(keyspace, user, &address, &text);
     }
@@ -182,13 +186,44 @@ impl Draft {
                 self.settings = Some(settings::changed(keyspace, &new, exists)?);
             }
             Change::Trust(change) => access.trust.apply(change)?,
-            Change::Tokens(it) => access.tokens.apply(it, keyspace.state.clock.date_us())?,
+            Change::Tokens(change) => {
+                let are_uses_free = keyspace.shared.has(Feature::FreeTokenUses);
+                access.tokens.apply(change, keyspace.state.clock.date_us(), are_uses_free)?;
+            }
             Change::Found(id) if access.founded == Some(id) => return Err(FOUNDED.to_owned()),
             Change::Found(id) => access.founded = Some(id),
             Change::Placement(change) => self.placed.push(change),
             Change::Restored if keyspace.shared.has(Feature::Etcd) => {}
+            Change::Edited(edit) => {
+                self.declarations(keyspace)?.add(edit).then_some(()).ok_or(EDITED)?;
+            }
+            Change::Ports(node, ports) => {
+                let all = &mut self.declarations(keyspace)?.ports;
+                all.remove(&node);
+                all.extend(ports.map(|ports| (node, ports)));
+            }
             Change::Restored | Change::Pass(_) | Change::Quota { .. } => {
                 return Err(DAMAGED.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    fn declarations(&mut self, keyspace: &Keyspace) -> Result<&mut Declarations, &'static str> {
+        let in_force = || Declarations::clone(&keyspace.shared.security.declarations());
+        let exist = keyspace.shared.has(Feature::Declarations);
+        exist.then(|| self.declarations.get_or_insert_with(in_force)).ok_or(DAMAGED)
+    }
+
+    /// Keeps the certificates of a deleted user from logging in a later one with its name (A13).
+    fn revoke_deleted(&mut self, before: &Access, keyspace: &Keyspace) -> Result<(), String> {
+        let has_certificates = before.trust.authority.is_some()
+            || before.policy.certificate_user != CertificateField::Off;
+        if has_certificates && keyspace.shared.has(Feature::RevokingDeletions) {
+            let (users, date_s) =
+                (&mut self.access.users, keyspace.state.clock.date_us() / 1_000_000);
+            if let Some(revocation) = users.revocation_of_deleted(&before.users, date_s) {
+                users.apply(revocation)?;
             }
         }
         Ok(())
@@ -221,6 +256,7 @@ const DAMAGED: &str = "ERR the change was damaged on its way into the log";
 const NO_ETCD: &str =
     "ERR the category @etcd needs a newer feature version: see `warlock-admin upgrade status`";
 const FOUNDED: &str = "ERR the cluster has been founded already";
+const EDITED: &str = "ERR the edit has been applied already";
 const TOO_LARGE: &str = "ERR the users would take too much space; nothing was changed";
 const LAST_ADMIN: &str = "ERR this would leave no user who can log in and run ACL SETUSER: create \
                           another administrator first. Nothing was changed";

@@ -156,8 +156,16 @@ fn of_directive(directive: Directive<'_>) -> Outline {
 }
 
 fn of_act(act: &Act) -> Outline {
-    let is_plain =
-        |it: &Change| matches!(it, Change::Settings(_) | Change::Placement(_) | Change::Pass(_));
+    let is_plain = |it: &Change| {
+        matches!(
+            it,
+            Change::Settings(_)
+                | Change::Placement(_)
+                | Change::Pass(_)
+                | Change::Edited(_)
+                | Change::Ports(..)
+        )
+    };
     let impact = match () {
         () if !act.changes.iter().all(is_plain) => Impact::Security,
         () if act.command.is_some() => Impact::Write,
@@ -181,7 +189,12 @@ fn subjects_of(change: &Change) -> Vec<Vec<u8>> {
         Change::Quota { prefix, .. } => vec![prefix.clone()],
         Change::Trust(_) => vec![word("cluster-keys")],
         Change::Tokens(_) => vec![word("join-tokens")],
-        Change::Restored | Change::Found(_) | Change::Placement(_) | Change::Pass(_) => Vec::new(),
+        Change::Restored
+        | Change::Found(_)
+        | Change::Placement(_)
+        | Change::Pass(_)
+        | Change::Edited(_)
+        | Change::Ports(..) => Vec::new(),
     }
 }
 

@@ -17,13 +17,8 @@ use rustix::io::{Errno, retry_on_intr};
 use crate::disk::anchored::AnchoredPath;
 use crate::disk::page_writer::PageWriter;
 use crate::disk::reclaim::Reclaimer;
-use crate::disk::{Disk, DiskFile, removed};
-use crate::layout::{IDENTITY_FILE, SET_ASIDE_PREFIX};
-
-const LOCK_FILE: &str = "lock";
-
-/// Its space is for a full disk, its content for nobody.
-const RESERVE_FILE: &str = "reserve";
+use crate::disk::{Disk, DiskFile, btrfs, removed};
+use crate::layout::{IDENTITY_FILE, LOCK_FILE, RESERVE_FILE, SET_ASIDE_PREFIX};
 
 /// The most slices that one system call takes on every system.
 const SLICES_MAX: usize = 1024;
@@ -195,9 +190,10 @@ impl Disk for FsDisk {
                 other => break other?,
             }
         };
-        // With copy-on-write, as on Btrfs, overwriting needs new space, and fails on a full disk.
-        // Other file systems refuse the flag.
-        let _ = ioctl_getflags(&file).and_then(|it| ioctl_setflags(&file, it | IFlags::NOCOW));
+        if btrfs::has_one_copy(&self.directory.handle) {
+            // A directory that is compressed refuses the flag.
+            let _ = ioctl_getflags(&file).and_then(|it| ioctl_setflags(&file, it | IFlags::NOCOW));
+        }
         if self.frees_slowly {
             locked(&self.freeing).watch(&file, &self.file_path(name));
         }

@@ -2,6 +2,7 @@
 
 pub(crate) mod anchored;
 pub(crate) mod block;
+mod btrfs;
 #[cfg(feature = "faulty-disk")]
 pub(crate) mod faulty;
 pub(crate) mod fs;

@@ -17,6 +17,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use crate::disk::anchored::AnchoredPath;
+use crate::disk::btrfs;
 use crate::layout::TEMPORARY_SUFFIX;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
@@ -126,7 +127,13 @@ impl Reclaimer {
         }
         let Some(reserve) = &self.reserve else { return false };
         let length = length(reserve);
-        length > 0 && reserve.set_len(length.saturating_sub(bytes.max(STEP_BYTES))).is_ok()
+        let is_freed =
+            length > 0 && reserve.set_len(length.saturating_sub(bytes.max(STEP_BYTES))).is_ok();
+        if is_freed && btrfs::is_btrfs(reserve) {
+            // Until its next commit, Btrfs would refuse each retry, and the whole reserve would go.
+            let _ = rustix::fs::syncfs(reserve);
+        }
+        is_freed
     }
 
     /// Whether a file may take so many bytes beside temporary ones.

@@ -11,9 +11,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use warlock_errors::ErrorCode;
+use warlock_settings::files::Content;
 
 use super::Enrolment;
-use crate::machine::directory::{Content, hand_over};
+use crate::machine::directory::hand_over;
 use crate::machine::settings::Written;
 use crate::machine::unit::Activity;
 use crate::machine::{Machine, create_directories, not_written, warlockd, write_file};
@@ -70,7 +71,7 @@ impl<'a> Draft<'a> {
         file: &Written,
     ) -> Result<Self, Failure> {
         let (machine, data_dir) = (&enrolment.machine, &file.settings.data_dir);
-        let is_empty = matches!(Content::of(data_dir), Ok(Content::Nothing));
+        let is_empty = matches!(Content::of(data_dir), Content::Nothing);
         let mut draft = Self {
             enrolment,
             kind,
@@ -250,7 +251,7 @@ impl Drop for Draft<'_> {
 }
 
 fn is_member(data_dir: &Path) -> bool {
-    matches!(Content::of(data_dir), Ok(Content::Member(_)))
+    matches!(Content::of(data_dir), Content::Member(_))
 }
 
 fn directory(machine: &Machine) -> PathBuf {

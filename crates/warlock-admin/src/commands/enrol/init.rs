@@ -6,6 +6,8 @@ use serde_json::json;
 use warlock_client::{Client, Command, Credentials};
 use warlock_errors::ErrorCode;
 use warlock_node::status::MembershipFacts;
+use warlock_settings::files::Member;
+use warlock_settings::start::Start;
 
 use super::draft::{self, Draft, Kind};
 use super::member::{self, Serving};
@@ -13,8 +15,8 @@ use super::{Enrolment, occupied, restore, standing_token};
 use crate::cli::enrol::Init;
 use crate::cluster::query::describe;
 use crate::commands::token::Created;
-use crate::machine::directory::{Content, Member};
-use crate::machine::settings::{NodeSettings, Ports, SharedSettings, Written};
+use crate::machine::directory::content;
+use crate::machine::settings::{NodeSettings, SharedSettings, Written};
 use crate::machine::{root_user, write_file};
 use crate::output::failure::Failure;
 
@@ -26,7 +28,10 @@ pub(super) async fn init(enrolment: &Enrolment, request: &Init) -> Result<(), Fa
         restore::restore(enrolment, request, backup).await?
     } else if let Some(file) = enrolment.written(unfinished.as_ref())? {
         let data_dir = &file.settings.data_dir;
-        let member = Content::of(data_dir)?.member().ok_or_else(|| lacks_data(data_dir))?;
+        // Its node would wait for another cluster to admit it.
+        let waits = file.start(machine) == Some(Start::Join(None));
+        let member = content(data_dir)?.member().filter(|_| !waits);
+        let member = member.ok_or_else(|| lacks_data(data_dir))?;
         require_same(enrolment, &file.settings, request)?;
         is_new = false;
         (file, member)
@@ -51,6 +56,7 @@ pub(super) async fn init(enrolment: &Enrolment, request: &Init) -> Result<(), Fa
         output.show(&object, &(text + next));
         return Ok(());
     };
+    output.keep_private()?;
     object["changed"] = json!(is_new || is_token_new);
     let command = format!("sudo warlock-admin join {}", created.token);
     if output.json {
@@ -80,19 +86,26 @@ fn choose(
     let is_resumed = draft::names(unfinished.as_ref(), &data_dir);
     let node = enrolment.check_directory(&data_dir, is_resumed)?.unwrap_or(1);
     let host = enrolment.choose_host(place, None, &[])?;
-    let is_founded = Content::of(&data_dir)?.member().is_some();
+    let is_founded = content(&data_dir)?.member().is_some();
     if let Some(earlier) = unfinished.filter(|it| is_founded && it.settings.host != host) {
         let what =
             format!("the cluster that an interrupted init began at {}", earlier.settings.host);
         return Err(occupied(&data_dir, &what));
     }
-    Ok(NodeSettings { node, data_dir, host, is_observer: false, shared: shared(request) })
+    Ok(NodeSettings { node, data_dir, host, is_observer: false, shared: shared(request, None) })
 }
 
-pub(super) fn shared(request: &Init) -> SharedSettings {
-    let (has_etcd, has_gateway) = (request.etcd, request.gateway);
-    let ports = Ports::USUAL.or_given(&request.place);
-    SharedSettings { has_etcd, has_gateway, ports, ..SharedSettings::default() }
+/// What the flags ask for, in addition to what an `earlier` cluster has served.
+pub(super) fn shared(request: &Init, earlier: Option<&SharedSettings>) -> SharedSettings {
+    let earlier = earlier.cloned().unwrap_or_default();
+    let (has_etcd, has_gateway) =
+        (request.etcd || earlier.has_etcd, request.gateway || earlier.has_gateway);
+    SharedSettings {
+        has_etcd,
+        has_gateway,
+        ports: earlier.ports.or_given(&request.place),
+        ..earlier
+    }
 }
 
 /// Founds a cluster that is closed from its first moment, and gives the machine its settings.
@@ -111,7 +124,7 @@ async fn found(
     let users = draft.hand("users.acl", &users)?;
     let token = draft.hand("token", &root_user::draw_secret()?)?;
     // An interrupted run may have founded the cluster with another password.
-    if Content::of(data_dir)?.member().is_some() {
+    if content(data_dir)?.member().is_some() {
         root_user::request(data_dir, *node, &password)?;
     }
     draft.start(|node| {
@@ -125,7 +138,7 @@ async fn found(
             Err(failure) => enrolment.pause(&format!("n{node}: {}", failure.message)).await?,
         }
     };
-    let member = Content::of(data_dir)?.member().ok_or_else(|| lacks_data(data_dir))?;
+    let member = content(data_dir)?.member().ok_or_else(|| lacks_data(data_dir))?;
     let created = match enrolment.unit {
         Some(_) => None,
         None => {

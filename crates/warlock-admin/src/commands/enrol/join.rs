@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use warlock_errors::{ErrorCode, Phrase};
+use warlock_errors::ErrorCode;
+use warlock_settings::files::{Content, Member};
 use warlock_wal::FsDisk;
 
 use super::draft::{self, Draft, Kind};
@@ -11,7 +12,7 @@ use super::invitation::{Invitation, NEW_TOKEN};
 use super::member::{self, Serving};
 use super::{Enrolment, MOVE_ASIDE, occupied};
 use crate::cli::enrol::Join;
-use crate::machine::directory::{Content, Member};
+use crate::machine::directory::content;
 use crate::machine::settings::{NodeSettings, Ports, SharedSettings, Written};
 use crate::machine::unit::{Activity, Unit};
 use crate::machine::{address, root_user, write_file};
@@ -50,7 +51,7 @@ pub(super) async fn join(
     let outcome = attempt(enrolment, request, invitation).await;
     let Some(aside) = aside else { return outcome };
     // After a refused token, the machine is as it was.
-    if outcome.is_err() && matches!(Content::of(data_dir), Ok(Content::Nothing)) {
+    if outcome.is_err() && matches!(Content::of(data_dir), Content::Nothing) {
         FsDisk::open(data_dir).and_then(|disk| disk.take_back(&aside)).map_err(unmovable)?;
         let was_running = matches!(activity, Some(Activity::Running(_)));
         enrolment.unit.filter(|_| was_running).map_or(Ok(()), Unit::start)?;
@@ -67,8 +68,8 @@ async fn attempt(
 ) -> Result<(), Failure> {
     let unfinished = Kind::Join.unfinished(&enrolment.machine);
     let written = enrolment.written(unfinished.as_ref())?;
-    let content = written.as_ref().map(|it| Content::of(&it.settings.data_dir)).transpose()?;
-    let earlier = content.and_then(Content::member);
+    let found = written.as_ref().map(|it| content(&it.settings.data_dir)).transpose()?;
+    let earlier = found.and_then(Content::member);
     let is_new = earlier.is_none();
     let (file, member) = match (written, earlier) {
         (Some(file), Some(member)) => {
@@ -144,7 +145,7 @@ async fn enter(
         .step(&format!("asking {members} to admit {host}, with data in {}", data_dir.display()));
     let mut draft = Draft::begin(enrolment, Kind::Join, &file)?;
     // An interrupted run may have got that far.
-    if Content::of(data_dir)?.member().is_none() {
+    if content(data_dir)?.member().is_none() {
         let token = draft.hand("token", &invitation.join_token)?;
         draft.start(|node| {
             node.env(ADMISSION, members).arg("--cluster.token_file").arg(token);
@@ -152,7 +153,7 @@ async fn enter(
         await_admission(enrolment, &mut draft).await?;
     }
     draft.is_kept = true;
-    let member = Content::of(data_dir)?.member().ok_or_else(|| Failure::unexpected("the join"))?;
+    let member = content(data_dir)?.member().ok_or_else(|| Failure::unexpected("the join"))?;
     require_cluster(data_dir, &member, invitation)?;
     root_user::renew(machine, data_dir, &member)?;
     let file = match file.is_edited() {
@@ -204,7 +205,7 @@ const UNREACHABLE: &str = "Check that the member runs, and that its peer port is
 fn refusal(reason: &str) -> Failure {
     // The member's own advice is for a node that is set up by hand.
     let cause = reason.split(": run `warlock-admin token create`").next().unwrap_or(reason);
-    let next = if Phrase::AboutToken.is_in(reason) {
+    let next = if ErrorCode::TokenRefused.is_reported_in(reason) {
         NEW_TOKEN
     } else {
         "Follow the advice in the message."

@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use warlock_client::{Client, Credentials, Options};
-use warlock_errors::{DaemonExit, ErrorCode, Phrase};
+use warlock_errors::{DaemonExit, ErrorCode};
 use warlock_node::status::MembershipFacts;
+use warlock_settings::files::Member;
 
 use super::{Enrolment, draft};
 use crate::cluster::login::unusable;
 use crate::cluster::query::{ask, describe};
+use crate::cluster::status::is_misplaced;
 use crate::cluster::survey::try_once;
-use crate::machine::directory::{Member, hand_over};
+use crate::machine::directory::hand_over;
 use crate::machine::root_user;
 use crate::machine::settings::Written;
 use crate::machine::unit::{Activity, Unit};
@@ -73,7 +75,7 @@ pub(super) async fn start(
             }
             // It is closed for a moment after each start.
             Err(failure)
-                if Phrase::Misplaced.is_in(&failure.message)
+                if is_misplaced(&failure.message)
                     && misplaced.get_or_insert_with(Instant::now).elapsed() > CHECK_MAX =>
             {
                 let message = failure.message.trim_start_matches("LOADING ");
@@ -112,14 +114,18 @@ fn status_of(unit: Unit, member: &Member) -> Result<String, Failure> {
         Activity::Running(status) => Ok(status),
         Activity::Ended(status, text) => {
             let message = format!("n{} has exited with status {status}: {text}", member.node);
-            Err(match status == DaemonExit::Permanent.code() || Phrase::Removed.is_in(&text) {
-                true => {
-                    unit.disable()?;
-                    Failure::new(ErrorCode::NodeRemoved, message).advise(REJOIN)
-                }
-                false => Failure::new(ErrorCode::Refused, message)
-                    .advise("See `journalctl -u warlockd`, and run this command again."),
-            })
+            Err(
+                match status == DaemonExit::Permanent.code()
+                    || ErrorCode::NodeRemoved.is_reported_in(&text)
+                {
+                    true => {
+                        unit.disable()?;
+                        Failure::new(ErrorCode::NodeRemoved, message).advise(REJOIN)
+                    }
+                    false => Failure::new(ErrorCode::Refused, message)
+                        .advise("See `journalctl -u warlockd`, and run this command again."),
+                },
+            )
         }
     }
 }

@@ -22,12 +22,13 @@ use rustix::fs::{FlockOperation, Mode, OFlags};
 use serde_json::json;
 use tokio::time::sleep;
 use warlock_errors::ErrorCode;
+use warlock_settings::files::Content;
 
 pub(super) use self::invitation::Invitation;
 use super::signals::{STOPPING, Signals, ended_by};
 use crate::cli::enrol::{Place, Target};
 use crate::cli::{Action, Arguments};
-use crate::machine::directory::Content;
+use crate::machine::directory::content;
 use crate::machine::settings::{Found, NodeSettings, Written, check_data_dir};
 use crate::machine::unit::Unit;
 use crate::machine::{Account, Machine, address, create_directories, not_written};
@@ -140,7 +141,7 @@ impl Enrolment {
         match Found::on(&self.machine)? {
             Found::Written(mut written) => {
                 // Another member may have recorded a new address for this node.
-                let member = Content::of(&written.settings.data_dir)?.member();
+                let member = content(&written.settings.data_dir)?.member();
                 if let Some(recorded) = member.and_then(|mut it| it.addresses.remove(&it.node)) {
                     address::host_of(&recorded).clone_into(&mut written.settings.host);
                 }
@@ -149,7 +150,7 @@ impl Enrolment {
             // The unit may have run with these settings and further flags.
             Found::Unused => {
                 let data_dir = self.machine.default_data_dir();
-                let member = Content::of(&data_dir)?.member();
+                let member = content(&data_dir)?.member();
                 match member.filter(|_| !draft::names(unfinished, &data_dir)) {
                     Some(_) => Err(occupied(&data_dir, "the data of a cluster")),
                     None => Ok(None),
@@ -213,12 +214,14 @@ impl Enrolment {
         if self.unit.is_some() {
             check_data_dir(data_dir)?;
         }
-        match Content::of(data_dir)? {
+        match content(data_dir)? {
             Content::Nothing => Ok(None),
-            Content::Unjoined(node) => Ok(Some(node)),
+            Content::Unjoined { node, .. } => Ok(Some(node)),
             Content::Member(member) if is_resumed => Ok(Some(member.node)),
             Content::Member(_) => Err(occupied(data_dir, "the data of a cluster")),
-            Content::Other(name) => Err(occupied(data_dir, &format!("the file {name:?}"))),
+            Content::Other(name) | Content::Unreadable(name) => {
+                Err(occupied(data_dir, &format!("the file {name:?}")))
+            }
         }
     }
 

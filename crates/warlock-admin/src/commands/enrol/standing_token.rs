@@ -1,5 +1,6 @@
 //! The token that `init` prints. A repeated `init` prints it again while it is valid.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, SystemTime};
 
@@ -55,9 +56,15 @@ pub(super) async fn get(
     Ok(Some((stored.token, true)))
 }
 
-/// Whether the token still names this node's address, and pins the authority that it shows.
+/// Whether the token still names only addresses of members, with that of this node, and pins
+/// the authority that it shows.
 async fn is_usable(token: &str, client: &Client) -> Result<bool, Failure> {
     let facts: MembershipFacts = describe(client, "MEMBERSHIP").await?;
     let is_pinned = Report::of(client).await?.authority.is_some_and(|it| token.contains(&it));
-    Ok(is_pinned && Invitation::parse(token).is_ok_and(|it| it.names(&facts, facts.node)))
+    let is_current = |it: Invitation| {
+        let voters = facts.seated("voter").into_iter().filter(|node| it.names(&facts, *node));
+        it.names(&facts, facts.node)
+            && voters.chain([facts.node]).collect::<BTreeSet<_>>().len() == it.members.len()
+    };
+    Ok(is_pinned && Invitation::parse(token).is_ok_and(is_current))
 }

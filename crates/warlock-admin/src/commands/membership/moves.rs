@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use warlock_client::{Client, Options};
-use warlock_errors::{ErrorCode, Phrase};
+use warlock_errors::ErrorCode;
 use warlock_wal::{ADDRESS_FILE, MOVES_FILE};
 
 use super::Change;
@@ -72,7 +72,7 @@ pub(in crate::commands) async fn prepare(
     let port = file.settings.shared.ports.client;
     let others = Vec::from_iter(others.map(|it| format!("{}:{port}", host_of(it.1))));
     let before = look(arguments, &file.local_address).await.ok().and_then(|it| it.unready);
-    if let Some(reason) = before.filter(|it| Phrase::IsCopy.is_in(it)) {
+    if let Some(reason) = before.filter(|it| ErrorCode::CopiedNode.is_reported_in(it)) {
         return Err(Failure::new(ErrorCode::RivalCluster, reason)
             .advise("Both would grant the same locks."));
     }

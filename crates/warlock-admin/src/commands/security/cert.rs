@@ -118,6 +118,7 @@ async fn issue(
         output.remark(&format!("note: {text}"), &json!({ "note": text }));
     }
     let Some(file) = file else {
+        output.keep_private()?;
         let object = json!({ "user": user, "certificate": certificate, "key": key, "ca": ca });
         output.show(&object, &format!("{certificate}{key}"));
         return Ok(());

@@ -6,17 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use warlock_node::access::opening::Until;
+use warlock_node::access::openness::Openness;
 use warlock_node::{Fatal, Shared};
 use warlock_runtime::keyring::Keyring;
 use warlock_runtime::process::clock;
 use warlock_runtime::runtime::router::Router;
 use warlock_runtime::tls::authority;
 use warlock_store::access::{
-    Act, Authority, Change, Fingerprint, PendingKeys, TokenChange, Trust, TrustChange,
+    Access, Act, Authority, Change, Fingerprint, PendingKeys, TokenChange, Trust, TrustChange,
 };
 use warlock_wal::Secret;
 
 use super::BootstrapPolicy;
+use crate::cluster::edits::protection;
 
 /// The interval at which the state is looked at, and an act repeated.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -31,7 +33,7 @@ pub(super) async fn run(policy: BootstrapPolicy, shared: Arc<Shared>, router: Rc
     while is_due() {
         // Only the master knows that its state lacks the bootstrap policy because the log does.
         if shared.lease.held(clock::now).is_some() && is_due() {
-            match drafter.next_act(&shared.store.access().trust) {
+            match drafter.next_act(&shared.store.access()) {
                 Ok(act) => act.into_iter().for_each(|act| shared.propose(act)),
                 Err(error) => {
                     let why = format!("cannot make the keys of the new cluster: {error}");
@@ -50,8 +52,9 @@ pub(super) struct Drafter {
 }
 
 impl Drafter {
-    /// The act that is due in a state with this `trust`, if any.
-    pub(super) fn next_act(&mut self, trust: &Trust) -> Made<Option<Act>> {
+    /// The act that is due in a state with this `access`, if any.
+    pub(super) fn next_act(&mut self, access: &Access) -> Made<Option<Act>> {
+        let trust = &access.trust;
         let (text, changes) = match &self.policy {
             // The members fetch the keys and put them into force, as after `secure init`.
             BootstrapPolicy::Found(_, founding)
@@ -68,10 +71,11 @@ impl Drafter {
                 let changes = [Change::Found(*id)].into_iter().chain(founding.changes.clone());
                 ("the cluster is founded with its security settings", changes.collect())
             }
-            BootstrapPolicy::Inherit(id) => {
+            BootstrapPolicy::Inherit(id, protects) => {
                 let mut changes = vec![Change::Found(*id), Change::Tokens(TokenChange::Clear)];
                 changes.extend(self.generator.replace_keys(trust)?.into_iter().map(Change::Trust));
                 changes.push(Change::Restored);
+                changes.extend((*protects && Openness(access).is_open()).then(|| protection(true)));
                 ("the cluster is restored or recovered", changes)
             }
         };

@@ -3,7 +3,7 @@
 //! ```text
 //! "WLCKCHTR" | version u32 | incarnation u128 | kind u8 | fields | crc32c u32 of all before
 //! found    0: id u128 | protected u8 | token u8 | digests u8 | each SHA-256 | act
-//! inherit  1: id u128                                                   (little endian)
+//! inherit  1, or 2 with protected mode: id u128                           (little endian)
 //! ```
 
 use std::path::Path;
@@ -67,8 +67,8 @@ pub(in crate::cluster) fn store(
             terms.encode(&mut bytes);
             bytes.put_slice(&Act::of_node("", changes.clone()).encode());
         }
-        BootstrapPolicy::Inherit(id) => {
-            bytes.put_u8(1);
+        BootstrapPolicy::Inherit(id, protects) => {
+            bytes.put_u8(1 + u8::from(*protects));
             bytes.put_u128_le(*id);
         }
     }
@@ -83,7 +83,7 @@ fn take(mut from: &[u8]) -> Option<(u128, BootstrapPolicy)> {
             let (id, terms) = (from.try_get_u128_le().ok()?, Terms::decode(&mut from)?);
             BootstrapPolicy::Found(id, Founding { terms, changes: Act::decode(from)?.changes })
         }
-        1 => BootstrapPolicy::Inherit(from.try_get_u128_le().ok()?),
+        kind @ (1 | 2) => BootstrapPolicy::Inherit(from.try_get_u128_le().ok()?, kind == 2),
         _ => return None,
     };
     Some((owner, policy))

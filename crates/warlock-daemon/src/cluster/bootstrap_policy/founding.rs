@@ -1,4 +1,4 @@
-//! Turns the settings that count only at the founding of a cluster into changes for the log.
+//! Turns the settings of the founders of a cluster into changes for the log.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -10,14 +10,14 @@ use sha2::{Digest as _, Sha256};
 use warlock_node::client::parse_users_file;
 use warlock_node::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::{JoinToken, Terms, TokenFile};
-use warlock_settings::{ClusterStart, Settings};
+use warlock_settings::{BackendKind, ClusterStart, Settings};
 use warlock_store::access::{Access, Act, Change, Policy, UsersChange};
 use warlock_store::entry::User;
 use warlock_store::limits::USERS_LENGTH;
-use warlock_store::{BatchOptions, Directive, FEATURE_VERSION, Proposal, Stamp};
+use warlock_store::{BatchOptions, Directive, FEATURE_VERSION, Proposal, Reader, Stamp};
 use warlock_wal::Secret;
 
-use super::presets::Presets;
+use crate::cluster::edits::{presets, protection};
 
 const TOKEN_FILE: &str = "cluster.token_file";
 const USERS_FILE: &str = "security.users_file";
@@ -51,7 +51,7 @@ impl Founding {
         let has_token = settings.cluster.token_file.is_some();
         let mut founding = Self::default();
         (founding.terms.is_protected, founding.terms.has_token) = (is_protected, has_token);
-        let presets = Presets::of(settings).changes();
+        let presets = presets(settings);
         founding.terms.presets = (!presets.is_empty()).then(|| digest(&presets));
         let is_local = |it: SocketAddr| it.ip().is_loopback() || it.ip().is_unspecified();
         let has_login =
@@ -77,12 +77,11 @@ impl Founding {
             false => &[],
         };
         let values = required.iter().map(|name| (*name, "required"));
-        let values = values.chain(is_protected.then_some(("protected-mode", "yes")));
         let set = |(name, value): (&str, &str)| Change::Policy {
             name: name.to_owned(),
             value: value.to_owned(),
         };
-        founding.changes.extend(values.map(set));
+        founding.changes.extend(values.map(set).chain(is_protected.then(|| protection(true))));
         Ok(founding)
     }
 
@@ -98,9 +97,7 @@ impl Founding {
 
     /// The `presets` follow the users, which would replace a password.
     fn add_users(&mut self, path: &Path, presets: Vec<Change>) -> Result<(), String> {
-        let bytes = read_most(path, USERS_LENGTH + 1);
-        let bytes = bytes.map_err(|error| format!("cannot read it: {error}"))?;
-        self.changes = vec![parse_users_file(&bytes, None)?];
+        self.changes = vec![read_users(path, None)?];
         self.terms.users = Some(digest(&self.changes));
         self.changes.extend(presets);
         let is_open = try_out(&self.changes)?.users.acting(User::ANONYMOUS).is_ok();
@@ -115,6 +112,15 @@ impl Founding {
 
 fn digest(changes: &[Change]) -> [u8; 32] {
     Sha256::digest(Act::of_node("", changes.to_vec()).encode()).into()
+}
+
+/// Reads `security.users_file`.
+pub(in crate::cluster) fn read_users(
+    path: &Path,
+    store: Option<&Reader>,
+) -> Result<Change, String> {
+    let bytes = read_most(path, USERS_LENGTH + 1);
+    parse_users_file(&bytes.map_err(|error| format!("cannot read it: {error}"))?, store)
 }
 
 /// Reads `cluster.token_file`.
@@ -155,10 +161,14 @@ pub(crate) fn check_files(
         return Ok(notes);
     }
     if let Some(path) = &settings.security.users_file
-        && let Err(why) = Founding::default().add_users(path, Vec::new())
+        && let Err(why) = read_users(path, None)
     {
         let fault = SecurityFileError::new(USERS_FILE, path, &why);
-        notes.push(format!("{fault}. This node reads the file only for ACL LOAD"));
+        // Only a running node knows the commands of the modules of its Redis.
+        if settings.backend.kind != BackendKind::Redis {
+            return Err(fault);
+        }
+        notes.push(fault.to_string());
     }
     Ok(notes)
 }

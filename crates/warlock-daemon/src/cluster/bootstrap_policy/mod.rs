@@ -2,13 +2,11 @@
 //!
 //! A *bootstrap policy* is written before a directory founds a cluster, and names what the state
 //! must have before the node serves. It is kept, because a replay or a reset begins with an empty
-//! state again. A directory without one, such as that of an earlier release, is open whatever the
-//! settings say, unless they have a password: see [`presets`].
+//! state again. Later changes of the settings are [edits](super::edits).
 
 mod enact;
 mod file;
 mod founding;
-mod presets;
 
 use std::io;
 use std::rc::Rc;
@@ -17,17 +15,18 @@ use std::sync::Arc;
 use warlock_node::access::opening::{Closure, Until};
 use warlock_node::{Shared, Terms};
 use warlock_paxos::Incarnation;
+use warlock_store::access::Change;
 use warlock_wal::{AnchoredPath, FsDisk, Identity, Secret};
 
 pub(super) use self::enact::KeyGenerator;
 pub(super) use self::file::{load, store};
-pub(super) use self::founding::{Founding, read_join_token};
+pub(super) use self::founding::{Founding, read_join_token, read_users};
 pub(crate) use self::founding::{SecurityFileError, check_files};
 use warlock_runtime::runtime::router::Router;
 use warlock_settings::{ClusterStart, Settings};
 
-use self::presets::Presets;
 use super::directory::DirectoryError;
+use super::edits::{Declared, Record};
 
 /// What the state must have before a node serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,15 +34,15 @@ pub(super) enum BootstrapPolicy {
     /// The security settings of the founders of the cluster with this id.
     Found(u128, Founding),
     /// New keys, no join tokens and higher etcd revisions, in a restored or recovered cluster. The
-    /// id is random.
-    Inherit(u128),
+    /// id is random. With the flag, a state that is open gets protected mode.
+    Inherit(u128, bool),
 }
 
 impl BootstrapPolicy {
     const fn closure(&self) -> Closure {
         let (is_total, until) = match self {
             Self::Found(id, founding) => (founding.closes_totally(), Until::Founded(*id)),
-            Self::Inherit(id) => (true, Until::Founded(*id)),
+            Self::Inherit(id, _) => (true, Until::Founded(*id)),
         };
         Closure { is_total, until }
     }
@@ -61,8 +60,8 @@ pub(crate) struct Protection {
     pub(crate) closure: Option<Closure>,
     /// The token that the founders share.
     pub(crate) token: Option<Secret>,
-    /// Until the node has started to compare them with the state.
-    presets: Option<Presets>,
+    /// What the settings declare, if this node founds a cluster.
+    declared: Declared,
 }
 
 impl Protection {
@@ -79,7 +78,7 @@ impl Protection {
         let founding = match &policy {
             Some(BootstrapPolicy::Found(_, founding)) => founding.clone(),
             None if is_new && !joins => Founding::of(settings)?,
-            Some(BootstrapPolicy::Inherit(_)) | None => Founding::default(),
+            Some(BootstrapPolicy::Inherit(..)) | None => Founding::default(),
         };
         let token = match founding::shared_token(settings, founding.terms) {
             // It is only kept in order to answer a founder that is late.
@@ -93,8 +92,13 @@ impl Protection {
             true => Some(Closure { is_total, until: Until::Member }),
             false => policy.as_ref().map(BootstrapPolicy::closure),
         };
-        let presets = Some(Presets::of(settings)).filter(|it| !it.is_empty());
-        Ok(Self { directory, incarnation, policy, founding, closure, token, presets })
+        let declared = Declared::of(settings, &founding.changes);
+        Ok(Self { directory, incarnation, policy, founding, closure, token, declared })
+    }
+
+    /// The changes with which this node has founded its cluster.
+    pub(crate) fn founded_with(&self) -> &[Change] {
+        &self.founding.changes
     }
 }
 
@@ -112,9 +116,6 @@ impl PolicyKeeper {
         shared: &Arc<Shared>,
         router: &Rc<Router>,
     ) -> Rc<Self> {
-        if let Some(presets) = protection.presets.take() {
-            tokio::task::spawn_local(presets.compare(Arc::clone(shared)));
-        }
         let (policy, shared, router) =
             (protection.policy.take(), Arc::clone(shared), Rc::clone(router));
         let keeper = Rc::new(Self { protection, shared, router });
@@ -131,9 +132,15 @@ impl PolicyKeeper {
         Rc::clone(&self.router)
     }
 
+    /// Whether the node has yet to compare its settings with the cluster.
+    pub(super) fn is_unsettled(&self) -> bool {
+        self.shared.opening.is_unsettled()
+    }
+
     /// Must precede the record of the founding of the cluster with this id.
     pub(super) fn record_founding(&self, id: u128) -> io::Result<()> {
         let founding = &self.protection.founding;
+        Record::of(&self.protection.declared).store(&self.protection.directory)?;
         self.record(
             (!founding.changes.is_empty()).then(|| BootstrapPolicy::Found(id, founding.clone())),
         )
@@ -142,6 +149,7 @@ impl PolicyKeeper {
     /// Must precede the record of an admission to a cluster. From then on the front end serves no
     /// stranger before a master has confirmed the users.
     pub(super) fn record_admission(&self) -> io::Result<()> {
+        Record::New.store(&self.protection.directory)?;
         self.record(None)
     }
 

@@ -5,7 +5,7 @@ use warlock_node::incarnation_of;
 use warlock_paxos::{Membership, NodeId, View};
 use warlock_runtime::keyring::Keyring;
 use warlock_settings::Layers;
-use warlock_store::access::{Change, PendingKeys, Trust, TrustChange};
+use warlock_store::access::{Access, Change, PendingKeys, Trust, TrustChange};
 use warlock_store::entry::User;
 use warlock_wal::{CHARTER_FILE, ClusterId, ClusterKey};
 
@@ -64,8 +64,8 @@ impl Founder {
 #[test]
 fn the_settings_count_only_until_the_directory_has_a_cluster() {
     let mut open = Founder::new();
-    assert_eq!(open.read(&[]).unwrap().closure, None);
-    let closure = open.read(&[PROTECTED]).unwrap().closure;
+    assert_eq!(open.read(&[("security.protected", "off")]).unwrap().closure, None);
+    let closure = open.read(&[]).unwrap().closure;
     assert_eq!(closure, Some(Closure { is_total: false, until: Until::Member }));
     open.record(None);
     let later = open.read(&[PROTECTED, ("security.users_file", "nonsense")]).unwrap();
@@ -84,7 +84,7 @@ fn the_settings_count_only_until_the_directory_has_a_cluster() {
 #[test]
 fn a_damaged_charter_stops_the_node_and_that_of_another_directory_does_not_count() {
     let mut founder = Founder::new();
-    founder.record(Some(&BootstrapPolicy::Inherit(9)));
+    founder.record(Some(&BootstrapPolicy::Inherit(9, true)));
     assert_eq!(load(founder.path(), Incarnation::new(5)).unwrap(), None);
     let path = founder.path().join(CHARTER_FILE);
     let whole = fs::read(&path).unwrap();
@@ -148,14 +148,15 @@ fn files_with_which_the_cluster_would_never_open_stop_the_node() {
 fn a_check_only_notes_the_faults_of_files_that_the_node_does_not_need() {
     let founder = Founder::new();
     let (users, token) = (("security.users_file", "nonsense"), ("cluster.token_file", "short"));
-    assert_eq!(check_files(&founder.settings(&[users, token]).unwrap(), true).unwrap().len(), 2);
+    assert_eq!(check_files(&founder.settings(&[token]).unwrap(), true).unwrap().len(), 1);
+    assert!(check_files(&founder.settings(&[users]).unwrap(), true).is_err());
     let join_token = format!("warlock-join-1.{0}.{0}", "ab".repeat(32));
     let of_joiner = |file| {
         let mut settings = founder.settings(&[file]).unwrap();
         settings.cluster.start = ClusterStart::Join { address: None, observer: false };
         check_files(&settings, false).map_err(|error| error.to_string())
     };
-    assert!(of_joiner(users).unwrap()[0].contains("only for ACL LOAD"));
+    assert!(of_joiner(users).unwrap_err().contains("security.users_file"));
     assert!(of_joiner((token.0, TOKEN)).unwrap_err().contains("holds no join token"));
     assert_eq!(of_joiner((token.0, &join_token)), Ok(Vec::new()));
 }
@@ -175,9 +176,14 @@ fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
             TrustChange::Announce { authority: authority.clone(), secret, after: None },
             TrustChange::Activate(keys.id()),
         ];
-        let mut drafter =
-            Drafter { policy: BootstrapPolicy::Inherit(9), generator: KeyGenerator::new(keyring) };
-        let act = drafter.next_act(&Trust { authority, secret, ..Trust::default() });
+        let mut drafter = Drafter {
+            policy: BootstrapPolicy::Inherit(9, true),
+            generator: KeyGenerator::new(keyring),
+        };
+        let act = drafter.next_act(&Access {
+            trust: Trust { authority, secret, ..Trust::default() },
+            ..Access::default()
+        });
         let changes = [past.map(Change::Trust).to_vec(), act.unwrap().unwrap().changes].concat();
         let access = try_out(&changes).unwrap();
         let Trust { authority, next_authority: None, secret, pending: None } = &access.trust else {
@@ -185,6 +191,7 @@ fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
         };
         let (authority, keyring) = (authority.as_ref().unwrap(), &drafter.generator.keyring);
         assert_eq!((*authority == old, access.founded), (has_key, Some(9)));
+        assert!(access.policy.is_protected);
         assert!(keyring.authority_key(&authority.fingerprint).is_some());
         assert!(keyring.keys().secret(&secret.unwrap()).is_some());
     }

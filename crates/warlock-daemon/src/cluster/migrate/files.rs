@@ -6,10 +6,11 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use warlock_runtime::process::files::replace;
+use warlock_wal::JOIN_FILE;
 use warlock_wal::{AnchoredPath, FsDisk, IDENTITY_FILE};
 
 use super::Unfit;
-use crate::cluster::join_file::{JOIN_FILE, PLACEHOLDER};
+use crate::cluster::join_file::PLACEHOLDER;
 use crate::first_release;
 
 /// The subdirectory with the old files. If it exists already, the name gets a number.

@@ -45,8 +45,9 @@ pub(super) fn write(dropped: &Dropped, f: &mut Formatter<'_>) -> fmt::Result {
     if dropped.may_lack_security {
         writeln!(f, "  and any in the slots that are gone: users or security have changed since")?;
     }
-    if !dropped.security.is_empty() || dropped.may_lack_security {
+    if drops_security(dropped) {
         writeln!(f, "  Repeat them: until then the earlier users, passwords and rights apply.")?;
+        writeln!(f, "  If the cluster was open then, it comes back in protected mode.")?;
     }
     let (holders, waiters): (Vec<_>, Vec<_>) =
         dropped.claims.iter().partition(|claim| claim.token.is_some());
@@ -58,6 +59,10 @@ pub(super) fn write(dropped: &Dropped, f: &mut Formatter<'_>) -> fmt::Result {
          the new cluster does not know the dropped grants.",
         dropped.token_floor
     )
+}
+
+pub(super) const fn drops_security(dropped: &Dropped) -> bool {
+    !dropped.security.is_empty() || dropped.may_lack_security
 }
 
 fn write_excerpt(title: &str, excerpt: &Excerpt, f: &mut Formatter<'_>) -> fmt::Result {

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 
-use warlock_data::access::ACCESS;
+use warlock_data::access::{ACCESS, DECLARATIONS};
 use warlock_data::base::deadline::Deadline;
 use warlock_data::base::limits::{DATABASES, LOCKS, PARTS};
 use warlock_data::base::placement::{Hasher, Order};
@@ -145,6 +145,12 @@ fn hidden(
         (PARTS, _, Content::Small(value)) if item.key() == ACCESS => exported.note_access(value),
         (PARTS, _, Content::Large(runs)) if item.key() == ACCESS => {
             exported.note_access(&whole(&runs[0], spool)?);
+        }
+        (PARTS, _, Content::Small(value)) if item.key() == DECLARATIONS => {
+            exported.note_declarations(value);
+        }
+        (PARTS, _, Content::Large(runs)) if item.key() == DECLARATIONS => {
+            exported.note_declarations(&whole(&runs[0], spool)?);
         }
         _ if output.options.is_functions_only => {}
         (PARTS, Some(SETTINGS), Content::Small(value)) => exported.note_settings(value),

@@ -1,6 +1,6 @@
 //! What an export has written, and what an RDB file cannot hold.
 
-use warlock_data::access::{Access, Fingerprint};
+use warlock_data::access::{Access, Declarations, Fingerprint, Ports};
 
 use crate::keyspace::settings::{
     BUDGET, CLOCK_FREE_READS, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings,
@@ -17,6 +17,8 @@ pub struct Exported {
     pub module_keys: u64,
     /// The certificate authorities of the cluster.
     pub authorities: Vec<Fingerprint>,
+    /// The ports that its members have declared.
+    pub ports: Vec<Ports>,
     /// Streams on which Redis 8.8 and Valkey 9.1 would abort.
     pub padded_streams: u64,
     /// The first of their names.
@@ -61,6 +63,11 @@ impl Exported {
     pub(super) fn note_access(&mut self, stored: &[u8]) {
         let access: Access = wincode::deserialize_exact(stored).unwrap_or_default();
         self.authorities = access.trust.authorities().map(|it| it.fingerprint).collect();
+    }
+
+    pub(super) fn note_declarations(&mut self, stored: &[u8]) {
+        let declarations: Declarations = wincode::deserialize_exact(stored).unwrap_or_default();
+        self.ports = declarations.ports.into_values().collect();
     }
 
     pub(super) fn note_padded_stream(&mut self, name: &[u8]) {

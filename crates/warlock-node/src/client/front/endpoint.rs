@@ -19,10 +19,15 @@ impl Endpoint {
         matches!(self, Self::Unix(_))
     }
 
-    /// Whether it is on this machine. A socket that listens on `[::]` sees IPv4 clients at mapped
-    /// addresses.
+    /// Whether a connection from here to `node` is local. A sidecar passes the connections of other
+    /// machines on from a loopback address, so both ends count.
     #[must_use]
-    pub const fn is_local(self) -> bool {
+    pub const fn is_local_to(self, node: Self) -> bool {
+        self.is_loopback() && node.is_loopback()
+    }
+
+    /// A socket that listens on `[::]` sees IPv4 clients at mapped addresses.
+    const fn is_loopback(self) -> bool {
         match self {
             Self::Tcp(address) => address.ip().to_canonical().is_loopback(),
             Self::Unix(_) => true,
@@ -75,7 +80,9 @@ mod tests {
 
     #[test]
     fn loopback_is_local_in_each_of_its_forms() {
-        let is_local = |host: &str| Endpoint::Tcp(format!("{host}:1").parse().unwrap()).is_local();
+        let at = |host: &str| Endpoint::Tcp(format!("{host}:1").parse().unwrap());
+        let is_local = |host: &str| at(host).is_local_to(at("127.0.0.1"));
+        assert!(!at("127.0.0.6").is_local_to(at("192.0.2.1")));
         assert!(
             ["127.0.0.1", "127.0.0.2", "[::1]", "[::ffff:127.0.0.1]"].into_iter().all(is_local)
         );

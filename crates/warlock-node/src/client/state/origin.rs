@@ -9,7 +9,7 @@ pub(crate) const GATEWAY_LIBRARY: &str = "warlock-gateway";
 /// machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// It comes from a loopback address or over a Unix socket.
+    /// Both ends are loopback addresses or a Unix socket, and no proxy has forwarded it.
     pub is_local: bool,
     /// It comes over a Unix socket.
     pub is_unix: bool,

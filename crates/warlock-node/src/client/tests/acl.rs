@@ -35,7 +35,13 @@ impl Secrets for File {
         Err(String::new())
     }
 
-    fn issue(&self, _: &Authority, _: &str, _: Duration) -> Result<(String, String), String> {
+    fn issue(
+        &self,
+        _: &Authority,
+        _: &str,
+        _: Duration,
+        _: Duration,
+    ) -> Result<(String, String), String> {
         Err(String::new())
     }
 

@@ -16,7 +16,7 @@ use crate::util::date::Date;
 pub enum Credential {
     /// Nothing.
     None {
-        /// It has connected from a loopback address.
+        /// Both ends of its connection are loopback addresses.
         is_local: bool,
     },
     /// It has proven that it knows the cluster's secret.
@@ -26,7 +26,7 @@ pub enum Credential {
 }
 
 const NEW_TOKEN: &str = "run `warlock-admin token create`, and put the token into the file that \
-                         cluster.token_file names on this node";
+                         cluster.token_file names on this node [token-refused]";
 
 /// Whether the node gets in without a token. `is_member` if its directory belongs to a member.
 pub(crate) fn needs_no_token(access: &Access, shown: Credential, is_member: bool) -> bool {
@@ -111,7 +111,10 @@ mod tests {
 
     fn with_token() -> Access {
         let mut access = Access::default();
-        access.tokens.apply(TokenChange::Create { hash: HASH, ttl_s: 1, uses: 1 }, 0).unwrap();
+        access
+            .tokens
+            .apply(TokenChange::Create { hash: HASH, ttl_s: 1, uses: 1 }, 0, true)
+            .unwrap();
         access
     }
 
@@ -129,7 +132,7 @@ mod tests {
 
     fn apply(access: &mut Access, act: Option<Act>) {
         let Some(Change::Tokens(change)) = act.unwrap().changes.pop() else { panic!() };
-        access.tokens.apply(change, 0).unwrap();
+        access.tokens.apply(change, 0, true).unwrap();
     }
 
     #[test]

@@ -146,7 +146,8 @@ mod tests {
 
         // The certificate of the authority is public, and users have certificates that it signed.
         let (user, _) =
-            authority::issue_client(&ours, &key, "app", Duration::from_secs(60)).unwrap();
+            authority::issue_client(&ours, &key, "app", Duration::ZERO, Duration::from_secs(60))
+                .unwrap();
         for first in [foreign[0].clone(), CertificateDer::from_pem_slice(user.as_bytes()).unwrap()]
         {
             assert!(!is_pinned(&[first, own[1].clone()], &[ours.fingerprint]));

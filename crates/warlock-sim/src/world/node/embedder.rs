@@ -138,6 +138,8 @@ impl Embedder for Embedded<'_> {
             Fatal::Retired
             | Fatal::Renamed
             | Fatal::Moved
+            | Fatal::Listed
+            | Fatal::Settings(_)
             | Fatal::NotAdmitted(_)
             | Fatal::Contested(_) => {}
         }

@@ -1,7 +1,7 @@
 //! Operators set and delete quotas, and every node compares its sums with a recount (T8). In some
 //! runs the quotas are reached, or the memory is full without eviction.
 
-use warlock_store::access::{Act, Change};
+use warlock_store::access::{Act, Change, Edit};
 
 use super::super::World;
 use super::super::queue::NodeIndex;
@@ -22,6 +22,9 @@ impl World {
             let prefix = self.random.pick(&PREFIXES).as_bytes().to_vec();
             process.shared.propose(Act::of_node("", vec![Change::Quota { prefix, max_bytes }]));
         }
+        // Edits of settings are rare acts too. The digests compare their history.
+        let edit = Edit { setting: 1, from: small, to: used % 3 };
+        process.shared.propose(Act::of_node("", vec![Change::Edited(edit)]));
         if self.profile.lacks_room && self.random.chance(300) {
             let limit = self.random.pick(&[used, AMPLE]);
             self.counters.memory_limited += u64::from(limit == used);

@@ -5,9 +5,9 @@
 //! | `LINK.AS address channel reads bearer [certificate]` | Names the caller. It has no reply. |
 //! | `LINK.CHANGES revision` | `ETCD.CHANGES revision PREV` for all keys, from the local state. |
 //!
-//! `channel` is `TLS` or `PLAIN`, and `reads` is `FRESH` or `STALE`. `bearer` may be empty. A
-//! certificate is its date of issue, its common name, its mapped user and its URIs. A name is empty
-//! if it is missing, and else follows `=`.
+//! `channel` is `TLS` or `PLAIN`, after `LOCAL-` for a local client. `reads` is `FRESH` or `STALE`.
+//! `bearer` may be empty. A certificate is its date of issue, its common name, its mapped user and
+//! its URIs. A name is empty if it is missing, and else follows `=`.
 //!
 //! On any other connection they are unknown commands, and the API sends no command that a client
 //! has chosen. So no client can speak for another (G7).
@@ -76,7 +76,8 @@ impl Introduction {
     fn parse(request: Request<'_>) -> Option<Self> {
         let mut words = request.args().skip(1);
         let peer = Endpoint::Tcp(str::from_utf8(words.next()?).ok()?.parse::<SocketAddr>().ok()?);
-        let is_tls = words.next()? == b"TLS";
+        let channel = words.next()?;
+        let (is_local, is_tls) = (channel.starts_with(b"LOCAL-"), channel.ends_with(b"TLS"));
         let reads =
             if words.next()? == b"STALE" { ReadLevel::Any } else { ReadLevel::Linearizable };
         let bearer = match words.next()? {
@@ -87,7 +88,7 @@ impl Introduction {
             None => None,
             Some(issued) => Some(certificate(issued, words)?),
         };
-        let origin = Origin { is_local: peer.is_local(), is_tls, certificate, ..Origin::SHARED };
+        let origin = Origin { is_local, is_tls, certificate, ..Origin::SHARED };
         Some(Self { peer, origin, reads, bearer })
     }
 }

@@ -1,6 +1,6 @@
 //! A node whose state lacks the settings of its founders, and the tokens of a secured one.
 
-use warlock_store::access::{Authority, PendingKeys, TrustChange, UsersChange};
+use warlock_store::access::{Authority, PendingKeys, TrustChange};
 
 use super::*;
 use crate::access::opening::{Closure, Until};
@@ -41,22 +41,14 @@ fn with_a_users_file_loopback_may_only_ask_about_the_node() {
 }
 
 #[test]
-fn a_node_with_a_password_serves_no_state_without_one() {
+fn a_node_with_an_edit_serves_nobody_until_it_is_settled() {
     let mut desk = Desk::with_users(&[]);
-    desk.turn.shared.opening.require_password(true);
+    desk.turn.shared.opening.set_unsettled(Some(true));
     for line in ["GET k", "SET k v", "SUBSCRIBE news", "CONFIG SET requirepass x", "WARLOCK READY"]
     {
         assert!(desk.run(line).starts_with(CLOSED), "{line}");
     }
-    let set = |rule: String| {
-        Change::Users(UsersChange::Set { name: "default".into(), rules: vec![rule.into()] })
-    };
-    desk.change(set(format!("#{}", "ab".repeat(32))));
-    assert!(desk.run("GET k").starts_with("-NOAUTH "));
-    // A replay may pass through a password that was removed later.
-    desk.change(set("nopass".to_owned()));
-    assert!(desk.run("GET k").starts_with(CLOSED));
-    desk.turn.shared.opening.require_password(false);
+    desk.turn.shared.opening.set_unsettled(None);
     assert_eq!(desk.run("GET k"), NIL);
 }
 
