@@ -57,7 +57,8 @@ start_job() {
     mkdir --parents "$account"
     cp "$live/../apiserver.crt" "$account/ca.crt"
     echo live >"$account/namespace"
-    kube create token "$(kube get jobs --output 'jsonpath={..serviceAccountName}')" >"$account/token"
+    kube create token "$(kube get jobs --output 'jsonpath={..serviceAccountName}')" \
+        >"$account/token"
     read -ra command <<<"$(kube get jobs --output 'jsonpath={..command[*]}')"
     _WARLOCK_MACHINE=$live KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=6443 \
         PATH=$programs "${command[@]}" &>"$live/job.log" &

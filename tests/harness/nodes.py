@@ -23,6 +23,8 @@ class Nodes:
                 "data_dir": f"m{machine}",
                 "cluster.initial_members": members,
                 **{f"{it}.listen": network.address(machine, it) for it in PORTS},
+                # Only on loopback is the caller on the machine of the nodes.
+                **({} if network.prefix.startswith("127.") else {"security.protected": "off"}),
                 **settings,
             }
             for machine in MACHINES

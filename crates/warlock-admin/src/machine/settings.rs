@@ -265,7 +265,7 @@ mod tests {
     fn settings(host: &str) -> NodeSettings {
         let ports = Ports { client: 6380, peer: 7380, http: 9380 };
         let shared =
-            SharedSettings { name: "a \"b\"".into(), has_etcd: true, has_gateway: true, ports };
+            SharedSettings { name: "a-b".into(), has_etcd: true, has_gateway: true, ports };
         let data_dir = "/srv/my data".into();
         NodeSettings { node: 7, data_dir, host: host.to_owned(), is_observer: true, shared }
     }

@@ -141,7 +141,10 @@ async fn serve(
         () = requested => (true, Ok(())),
         Some(how) = displaced.recv() => (false, Err(data_dir::leave(settings, how))),
         Some(fatal) = node.fatals.recv() => {
-            let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute | Fatal::Moved | Fatal::Settings(_));
+            let orderly = matches!(
+                fatal,
+                Fatal::Reset(_) | Fatal::Recompute | Fatal::Moved | Fatal::Settings(_)
+            );
             (orderly, outcome_of(fatal, settings, data_dir, node_removed))
         }
         fault = redis::fault() => {

@@ -42,7 +42,8 @@ pub(crate) struct EditKeeper {
     reloads: Receiver<Settings>,
     fatal: UnboundedSender<Fatal>,
     task: Task,
-    /// The users file when it was last read, and the version of the users that it was compared with.
+    /// The users file when it was last read, and the version of the users that it was compared
+    /// with.
     seen: Seen,
     proposed: Option<Instant>,
 }
