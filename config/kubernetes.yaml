@@ -170,7 +170,7 @@ spec:
             httpGet: { path: /healthz, port: http }
             failureThreshold: 300
             periodSeconds: 2
-          # A rolling update must not stop the next pod before all peers have found this one.
+          # An upgrade must not stop the next pod before all peers have found this one.
           readinessProbe:
             httpGet: { path: /readyz/peers, port: http }
             periodSeconds: 2
@@ -201,7 +201,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # The pod of a Job cannot change, and each change of the nodes needs another run.
-  name: warlock-setup-b5c15edb
+  name: warlock-setup-4c1371d0
   labels:
     app.kubernetes.io/instance: warlock
     app.kubernetes.io/name: warlock

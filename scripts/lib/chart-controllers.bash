@@ -79,7 +79,9 @@ check_controllers() { # directory of the server's state, directory of the progra
     for number in 0 1 2; do ip address add "$POD_NETWORK.1$number/32" dev lo; done
     kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 \
         --controllers statefulset,disruption,serviceaccount &>"$1/controllers.log" &
-    helm install warlock config/helm --namespace live --create-namespace >/dev/null
+    # It begins with the rolling update that earlier releases have.
+    helm install warlock config/helm --namespace live --create-namespace \
+        --set updateStrategy.type=RollingUpdate >/dev/null
 
     echo "chart: the Job founds the cluster only when all pods have answered"
     touch "$live/down-2"
@@ -94,7 +96,7 @@ check_controllers() { # directory of the server's state, directory of the progra
     touch "$live/down-0"
     play_kubelet
     : >"$live/created"
-    helm upgrade warlock config/helm --namespace live --reuse-values --set image=newer >/dev/null
+    helm upgrade warlock config/helm --namespace live --set image=newer >/dev/null
     start_job
     await "the pod that is down is replaced" was_created warlock-0
     stay

@@ -212,3 +212,25 @@ fn the_tests_of_lifetimes_exist() {
     }
     findings.assert_none();
 }
+
+#[test]
+fn each_file_of_a_data_directory_is_named_once_and_described() {
+    const LAYOUT: &str = "crates/warlock-wal/src/layout.rs";
+    let name =
+        |line: &str| Some(line.split_once("_FILE: &str = \"")?.1.split('"').next()?.to_owned());
+    let names = BTreeSet::from_iter(required(LAYOUT).lines().filter_map(name));
+    assert!(names.contains("identity"), "{LAYOUT}: the names cannot be read");
+    let (page, mut findings) = (required("docs/internals/format.md"), Findings::default());
+    for name in names.iter().filter(|name| !page.contains(&format!("`{name}`"))) {
+        findings.add("docs/internals/format.md", format!("describe the file `{name}`"));
+    }
+    // The first release and a backing Redis have directories of their own.
+    let is_own = |path: &str| !path.contains("/first_release/") && !path.contains("/backend/redis");
+    let sources = files().into_iter().filter(|it| it.extension() == "rs" && it.path != LAYOUT);
+    for file in sources.filter(|it| it.path.starts_with("crates/") && is_own(&it.path)) {
+        for name in file.text().lines().filter_map(name).filter(|it| names.contains(it)) {
+            findings.add(&file.path, format!("take the name {name:?} from {LAYOUT}"));
+        }
+    }
+    findings.assert_none();
+}

@@ -51,3 +51,16 @@ labels: {{- toYaml $labels | nindent 2 }}
 annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
+
+{{/*
+A server-side apply cannot turn a rolling update into OnDelete. So one that exists is stopped by a
+partition above all pods, and the Job changes the strategy.
+*/}}
+{{- define "warlock.updateStrategy" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "warlock.name" .) -}}
+{{- $own := dict "type" "OnDelete" "rollingUpdate" nil -}}
+{{- if dig "spec" "updateStrategy" "rollingUpdate" nil $live -}}
+{{- $own = dict "type" "RollingUpdate" "rollingUpdate" (dict "partition" 7) -}}
+{{- end -}}
+{{- .Values.updateStrategy | default $own | toJson -}}
+{{- end }}

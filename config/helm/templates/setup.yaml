@@ -25,9 +25,10 @@ metadata:
   {{- $metadata | nindent 2 }}
 {{- $pods := list }}
 {{- range until 7 }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
+{{- $rolls := and (not .Values.updateStrategy) (contains "partition" (include "warlock.updateStrategy" .)) }}
 rules:
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founders], verbs: [get, update] }
-  - { apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get] }
+  - { apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get{{ if $rolls }}, update{{ end }}] }
   - { apiGroups: [""], resources: [pods], verbs: [list] }
   - apiGroups: [""]
     resources: [pods]

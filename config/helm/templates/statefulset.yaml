@@ -17,7 +17,7 @@ spec:
   # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
   # With that policy, a rolling update would go on while a pod is down. The Job replaces the pods.
-  updateStrategy: {{ .Values.updateStrategy | default (dict "type" "OnDelete" "rollingUpdate" nil) | toJson }}
+  updateStrategy: {{ include "warlock.updateStrategy" . }}
   selector:
     matchLabels: { app: {{ $name }} }
   template:
@@ -69,7 +69,7 @@ spec:
           startupProbe:
             httpGet: { path: /healthz, port: http }
             {{- include "warlock.override" (list (dict "periodSeconds" 2 "failureThreshold" 300) .Values.startupProbe) | nindent 12 }}
-          # A rolling update must not stop the next pod before all peers have found this one.
+          # An upgrade must not stop the next pod before all peers have found this one.
           readinessProbe:
             httpGet: { path: /readyz/peers, port: http }
             {{- include "warlock.override" (list (dict "periodSeconds" 2) .Values.readinessProbe) | nindent 12 }}

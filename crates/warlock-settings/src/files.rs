@@ -30,7 +30,8 @@ pub struct MachineFiles {
     pub is_enrolled: bool,
     /// A file of Redis in the data directory.
     pub redis_data: Option<PathBuf>,
-    /// The lines of `cluster.founders_file`.
+    /// The lines of `cluster.founders_file`. There are none if it has any other text, such as the
+    /// answer of a node that knows a cluster.
     pub founders: Vec<Founder>,
     /// `cluster.token_file` exists.
     pub has_token: bool,
@@ -91,13 +92,14 @@ impl MachineFiles {
         let has_root = |file: &Path| file.with_file_name(ROOT_CREDENTIALS_FILE).exists();
         let founders = settings.cluster.founders_file.as_ref().map(fs::read_to_string);
         let founders = founders.and_then(Result::ok).unwrap_or_default();
+        let founders = founders.lines().filter(|line| !line.trim().is_empty());
         Self {
             content: Content::of(data_dir),
             join: join_address(data_dir),
             moves: moves(data_dir),
             is_enrolled: settings.joins_on_request() && settings_file.is_some_and(has_root),
             redis_data: REDIS_DATA.iter().map(|name| data_dir.join(name)).find(|it| it.exists()),
-            founders: founders.lines().filter_map(Founder::parse).collect(),
+            founders: founders.map(Founder::parse).collect::<Option<_>>().unwrap_or_default(),
             has_token: settings.cluster.token_file.as_ref().is_some_and(|it| it.exists()),
             member_note: None,
         }

@@ -93,3 +93,18 @@ fn visitors_create_few_feeds_and_those_end_with_the_app() {
     done(node, &["app", "remove", "poll"]);
     assert_eq!(node.connect().text(&["FEED.LIST"]), "[]");
 }
+
+#[test]
+fn a_visitor_cannot_fill_the_memory() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    node.connect().ok(&["CONFIG", "SET", "maxmemory", "16mb"]);
+    done(node, &["app", "deploy", "poll", &site, "--serve-as", "poll.test"]);
+    let fill = |key| visit(node, "poll.test", &format!("SETRANGE app:poll:{key} 500000 x")).text();
+    let taken = (0..32).take_while(|key| !fill(*key).contains("OOM")).count();
+    assert!((1..8).contains(&taken), "{taken}");
+    node.connect().ok(&["SET", "other", "1"]);
+    done(node, &["quota", "set", "app:poll:", "8mb"]);
+    done(node, &["app", "deploy", "poll", &site]);
+    assert!(!fill(99).contains("OOM"));
+}

@@ -79,9 +79,33 @@ fn a_reload_applies_an_edit_and_survives_a_wrong_one() {
 }
 
 #[test]
+fn a_start_does_not_repeat_what_was_saved_or_loaded() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut cluster = with_users(file.path(), "", 1);
+    let run = |cluster: &Cluster, lines: &[&str]| {
+        let mut client = cluster.node(1).connect();
+        client.ok(&["AUTH", "admin", "root"]);
+        lines.iter().for_each(|line| _ = client.ok(&Vec::from_iter(line.split(' '))));
+    };
+    run(&cluster, &["ACL SETUSER a on >a", "ACL SETUSER b on >b", "ACL SAVE", "ACL DELUSER a"]);
+    run(&cluster, &["CONFIG SET requirepass live"]);
+    restart(&mut cluster, 1, &[]);
+    assert!(!logs_in(cluster.node(1), "a a") && !logs_in(cluster.node(1), "default other"));
+
+    fs::write(file.path(), format!("{ADMIN}user c on >c")).unwrap();
+    restart(&mut cluster, 1, &[]);
+    assert!(!logs_in(cluster.node(1), "b b"), "its saved line is removed");
+    fs::write(file.path(), format!("{ADMIN}user d on >d")).unwrap();
+    run(&cluster, &["ACL LOAD", "ACL DELUSER d"]);
+    restart(&mut cluster, 1, &[]);
+    assert!(!logs_in(cluster.node(1), "d d"));
+}
+
+#[test]
 fn a_password_and_a_policy_follow_their_settings_on_every_backend() {
     needs!("redis-server");
     for backend in ["memory", "ordered", "disk", "redis"] {
+        let policy = if backend == "redis" { "noeviction" } else { "allkeys-lru" };
         let mut cluster =
             Cluster::builder().nodes(1).set("backend.kind", &format!("{backend:?}")).start();
         restart(&mut cluster, 1, &["--security.password", "one"]);
@@ -89,12 +113,20 @@ fn a_password_and_a_policy_follow_their_settings_on_every_backend() {
         restart(
             &mut cluster,
             1,
-            &["--security.password", "two", "--cluster.keyspace_events", "Ex"],
+            &[
+                "--security.password",
+                "two",
+                "--cluster.keyspace_events",
+                "Ex",
+                "--cluster.eviction",
+                policy,
+            ],
         );
         let mut client = cluster.node(1).connect();
         assert!(!logs_in(cluster.node(1), "one"));
         client.ok(&["AUTH", "two"]);
         assert!(client.text(&["CONFIG", "GET", "notify-keyspace-events"]).contains("xE"));
+        assert!(client.text(&["CONFIG", "GET", "maxmemory-policy"]).contains(policy));
         cluster.node_mut(1).terminate();
         let refused = cluster.node_mut(1).start_and_fail();
         assert!(

@@ -52,6 +52,8 @@ fn a_deleted_user_takes_its_certificates_with_it() {
     };
     let old = issue();
     secured.exec("ACL DELUSER app");
+    let pruned = secured.admin().args(["exec", "ACL", "DELUSER", "revoked-certificates"]).output();
+    assert!(!pruned.unwrap().status.success());
     let statuses = [issue(), old].map(|it| secured.gateway(1, Some(&it)).get("/v1/keys").status);
     assert_eq!(statuses, [200, 401]);
 }

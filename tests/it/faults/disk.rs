@@ -5,6 +5,7 @@ use std::io::IoSlice;
 use std::process::Command;
 use std::time::Duration;
 
+use rustix::fs::{IFlags, ioctl_getflags};
 use warlock_resp::Value;
 use warlock_support::{Root, needs};
 use warlock_tests::{
@@ -107,6 +108,23 @@ fn deletes_make_room_on_full_disks_of_all_nodes() {
     for node in 1..=3 {
         assert!(cluster.node_mut(node).is_live(), "{}", cluster.node(node).log_text());
     }
+}
+
+/// Btrfs keeps checksums only for files with copy-on-write.
+#[test]
+fn a_btrfs_with_two_copies_keeps_its_checksums_and_serves_when_it_is_full() {
+    needs!(Root, "mkfs.btrfs");
+    let disk = Disk::formatted("mkfs.btrfs --data dup", 1200 * MIB);
+    let builder = Cluster::builder().nodes(1).set("wal.segment_bytes", &(8 * MIB).to_string());
+    let cluster = builder.data(1, disk.path().join("data")).start();
+    for file in fs::read_dir(&cluster.node(1).data).unwrap() {
+        let flags = ioctl_getflags(fs::File::open(file.unwrap().path()).unwrap()).unwrap();
+        assert!(!flags.contains(IFlags::NOCOW));
+    }
+    let mut client = cluster.node(1).connect();
+    (0..100).for_each(|key| _ = client.ok(&["SET", &format!("job{key}"), "waiting"]));
+    disk.fill();
+    (0..100).for_each(|key| _ = client.ok(&["DEL", &format!("job{key}")]));
 }
 
 /// With copy-on-write, overwriting the log would need space.

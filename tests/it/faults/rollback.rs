@@ -223,3 +223,17 @@ fn a_command_that_stops_every_start_is_named_and_dropped() {
         assert_eq!(client.text(&["DBSIZE"]), "1");
     });
 }
+
+#[test]
+fn a_rollback_past_the_first_password_does_not_open_the_cluster() {
+    let mut cluster = Cluster::builder().nodes(1).set("security.protected", "\"off\"").start();
+    let node = cluster.node_mut(1);
+    let mut client = node.connect();
+    client.ok(&["SET", "k", "v"]);
+    client.ok(&["INCR", "mistake"]);
+    client.ok(&["CONFIG", "SET", "requirepass", "horse"]);
+    node.terminate();
+    let slot = find(&run(node, &["log", "--json"], 0), "INCR")["slot"].to_string();
+    assert_says(&run(node, &["recover", "--before", &slot, "--yes"], 0), &["protected mode"]);
+    assert!(start(node).text(&["CONFIG", "GET", "protected-mode"]).contains("yes"));
+}

@@ -71,8 +71,12 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     cluster.await_ready();
     let secured = Secured::new(cluster);
     let authority = fs::read_to_string(&secured.ca).expect("it was written");
-    let mut encrypted = Http::connect_tls(floating, &authority, None).expect("it is served");
-    encrypted.get(USER).assert_status(401);
+    // The balancer may choose a node that has yet to apply the new authority.
+    let response = eventually("TLS is served", || {
+        let mut encrypted = Http::connect_tls(floating, &authority, None).expect("it is served");
+        encrypted.try_request("GET", USER, &[], b"").map_err(|error| error.to_string())
+    });
+    response.assert_status(401);
 }
 
 #[expect(clippy::print_stderr, reason = "the pause is a figure, which tests do not assert")]

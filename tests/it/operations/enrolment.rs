@@ -2,6 +2,7 @@
 //! each, and a loopback address that belongs to this process.
 
 use std::fs;
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::{self, Command};
@@ -192,4 +193,47 @@ fn edited_settings_and_data_are_never_replaced() {
     host.is_refused("init", "dump.rdb");
     fs::write(host.path(SETTINGS), "node_id = 2\n").unwrap();
     host.is_refused("init", "was edited");
+}
+
+#[test]
+fn a_restore_on_a_new_machine_serves_what_the_old_cluster_served() {
+    let _machine = Machine::reserve();
+    let [mut old, mut new] = [9, 10].map(Host::new);
+    let founded = old.enrol("init --etcd --gateway --port 6390");
+    old.start(&founded);
+    let backup = old.path("night.backup");
+    let restore = format!("init --restore {} --copy", backup.display());
+    // The node declares its ports a moment after it is ready.
+    let restored = eventually("the backup has the ports", || {
+        old.awaits(&format!("backup {} --overwrite", backup.display()), "night.backup");
+        new = Host::new(10);
+        let restored = new.enrol(&restore);
+        let has_port = restored["address"] == format!("{}:6390", new.address);
+        if has_port { Ok(restored) } else { Err(restored.to_string()) }
+    });
+    new.start(&restored);
+    for port in [2379, 8379] {
+        TcpStream::connect((new.address.as_str(), port)).unwrap();
+    }
+}
+
+#[test]
+fn a_machine_moves_with_each_form_of_its_client_address() {
+    let _machine = Machine::reserve();
+    let mut host = Host::new(11);
+    let founded = host.enrol("init");
+    let forms = [r#"["HOST:6391"]"#, r#""localhost:6391,HOST:6391""#, r#""*:6391""#, "'HOST:6391'"];
+    for (form, number) in forms.into_iter().zip([12, 11].into_iter().cycle()) {
+        let text = fs::read_to_string(host.path(SETTINGS)).unwrap();
+        let old = text.split("[client]\n").nth(1).unwrap().lines().next().unwrap();
+        let new = format!("listen = {}", form.replace("HOST", &host.address));
+        fs::write(host.path(SETTINGS), text.replace(old, &new)).unwrap();
+        host.start(&founded);
+        host.awaits("status", "master n1");
+        let left = std::mem::replace(&mut host.address, address(number));
+        host.awaits(&format!("readdress n1 {} --yes", host.address), "n1 is reached");
+        let token = host.enrol("init")["token"].to_string();
+        assert!(!token.contains(&format!("{left}:")), "{token}");
+        host.node.take().unwrap().kill();
+    }
 }

@@ -112,7 +112,7 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     // A node that is started too early waits for the restore.
     cluster.node_mut(3).start_with(&["--join", &peer]);
     let restored = cluster.node(1).run_another(&["restore", file, "--security.protected", "on"]);
-    assert!(restored.log.contains("was OPEN, and so is this one"), "{}", restored.log);
+    assert!(restored.log.contains("this one is in protected mode"), "{}", restored.log);
     let join = format!("--join {peer}");
     assert!(restored.code == Some(0) && restored.log.contains(&join), "{}", restored.log);
     assert!(!restored.log.contains("TOKENS"), "{}", restored.log);
@@ -389,7 +389,7 @@ fn of_two_clusters_with_one_state_the_later_goes_on() {
         let recovered = cluster.node(id).run_another(&["recover", "--yes"]);
         assert_eq!(recovered.code, Some(0), "{}", recovered.log);
         cluster.node_mut(id).start();
-        eventually("it serves", || cluster.node(id).known_master());
+        eventually("it serves", || cluster.node(id).ask("READY"));
         cluster.node(id).connect().ok(&["SET", "lock", &format!("held by {id}")]);
         cluster.node_mut(id).kill();
     }

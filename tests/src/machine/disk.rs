@@ -38,7 +38,7 @@ impl Disk {
         Self::formatted("mkfs.ext4", bytes)
     }
 
-    /// The same with the file system that this program makes.
+    /// The same with the file system that this command makes.
     #[must_use]
     pub fn formatted(mkfs: &str, bytes: u64) -> Self {
         require_root("mounting a disk");
@@ -48,7 +48,9 @@ impl Disk {
         let disk = Self { directory };
         let image = File::create(disk.image()).expect("a file can be made");
         image.set_len(bytes).expect("a file can be long");
-        run_ok(mkfs, &["-q", &disk.image()]);
+        let (image, mut words) = (disk.image(), mkfs.split(' '));
+        let program = words.next().expect("it names a program");
+        run_ok(program, &Vec::from_iter(words.chain(["-q", &image])));
         fs::create_dir(disk.path()).expect("a directory can be made");
         disk.mount();
         disk

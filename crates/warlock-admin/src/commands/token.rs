@@ -58,8 +58,8 @@ pub(super) async fn run(
             output.show(&created, &format!("{}\n", created.token));
             if !output.json {
                 let advice = format!(
-                    "On a new machine, run `sudo warlock-admin join` with the token {}, or put it \
-                     into the file that cluster.token_file names. {}",
+                    "On a new machine, run `sudo warlock-admin join` with this token, or put it \
+                     into the file that cluster.token_file names. Its id is {}. {}",
                     created.id,
                     created.terms()
                 );

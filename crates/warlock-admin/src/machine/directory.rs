@@ -12,13 +12,10 @@ use crate::output::failure::Failure;
 
 /// What a data directory holds. It is not [`Content::Unreadable`].
 pub(crate) fn content(path: &Path) -> Result<Content, Failure> {
-    match Content::of(path) {
-        Content::Unreadable(why) => {
-            let message = format!("cannot use the data directory {}: {why}", path.display());
-            Err(Failure::new(ErrorCode::DataDirUnusable, message))
-        }
-        content => Ok(content),
-    }
+    let content = Content::of(path);
+    let Content::Unreadable(why) = content else { return Ok(content) };
+    let message = format!("cannot use the data directory {}: {why}", path.display());
+    Err(Failure::new(ErrorCode::DataDirUnusable, message))
 }
 
 /// Gives a directory that root has made, with all in it, to the user of the node.

@@ -28,10 +28,11 @@ pub(super) fn of_node(layers: &Layers) -> Result<Settings, Failure> {
 
 /// The settings with which the node of a machine with these files runs, unless it must not start.
 pub(super) fn after_start(settings: Settings, files: &MachineFiles) -> Result<Settings, Failure> {
-    match Start::decide(&settings, files) {
-        Start::Refuse(why) => Err(Failure::usage(&why)),
-        start => Ok(start.settings(settings, files)),
+    let start = Start::decide(&settings, files);
+    if let Start::Refuse(why) = &start {
+        return Err(Failure::usage(why));
     }
+    Ok(start.settings(settings, files))
 }
 
 fn knows_its_cluster(data: &Path) -> bool {

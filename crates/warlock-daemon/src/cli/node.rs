@@ -21,6 +21,7 @@ use warlock_wal::AnchoredPath;
 use super::stand_in::{self, Purpose};
 use super::waiting::{self, Missing};
 use super::{Cli, Failure, Flags, child, config, reload};
+use crate::cluster::edits::Inbox;
 use crate::daemon::{self, Launch, Restart, RunError};
 use crate::unit::volume::VolumeNote;
 use crate::unit::{Unit, sandbox};
@@ -63,7 +64,8 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
     let log = Log::start(&settings.log, settings.node_id)?;
     heap::start_purging();
     warn_of_doubts(&settings, &layers)?;
-    let reloads = reload::on_hangup(layers)?;
+    let edits = Inbox::new();
+    reload::on_hangup(layers, edits.tx.clone())?;
     if cli.exit_with_stdin {
         stop_with_stdin()?;
     }
@@ -74,7 +76,7 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
         VolumeNote::of_this_process().into_iter().try_for_each(|note| note.keep(&path))?;
         watch_engine(backend, data_dir, watcher.clone())
     };
-    let launch = Launch { settings_file: cli.config, forget, reloads };
+    let launch = Launch { settings_file: cli.config, forget, edits };
     let outcome = daemon::run(settings, launch, watcher.clone(), on_open);
     drop(log);
     match outcome {

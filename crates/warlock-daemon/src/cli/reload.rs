@@ -4,14 +4,14 @@
 //! the latter for each write.
 
 use std::io;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::Sender;
 
 use tokio::signal::unix::{SignalKind, signal};
 use warlock_runtime::process::log;
 use warlock_settings::{Layers, Problems, Settings};
 
 use super::config;
-use crate::cluster::edits;
+use crate::cluster::edits::{self, News};
 
 /// The only local key that a reload applies.
 const LEVEL: &str = "log.level";
@@ -20,9 +20,8 @@ const LEVEL: &str = "log.level";
 const FOUNDING: [&str; 3] = ["cluster.initial_members", "cluster.start", "cluster.join"];
 
 /// Starts the thread that compares the settings file with `started` after each SIGHUP. It sends
-/// the new settings.
-pub(super) fn on_hangup(started: Layers) -> io::Result<Receiver<Settings>> {
-    let (tx, rx) = channel();
+/// the new settings to the `keeper` of the edits.
+pub(super) fn on_hangup(started: Layers, keeper: Sender<News>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let mut hangups = runtime.block_on(async { signal(SignalKind::hangup()) })?;
     let (started, mut level) = (config::without_look_ups(&started), log::level());
@@ -31,7 +30,7 @@ pub(super) fn on_hangup(started: Layers) -> io::Result<Receiver<Settings>> {
             match read_again(&started) {
                 Ok((settings, changed)) => {
                     let wanted = settings.log.level;
-                    let _stopping = tx.send(settings);
+                    let _stopping = keeper.send(News::Reloaded(Box::new(settings)));
                     // Otherwise a level from CONFIG SET stays.
                     if std::mem::replace(&mut level, wanted) != wanted {
                         log::set_level(wanted);
@@ -45,7 +44,7 @@ pub(super) fn on_hangup(started: Layers) -> io::Result<Receiver<Settings>> {
             }
         }
     };
-    std::thread::Builder::new().name("reload".to_owned()).spawn(serve).map(|_| rx)
+    std::thread::Builder::new().name("reload".to_owned()).spawn(serve).map(drop)
 }
 
 /// The settings as they are now, and the keys that have changed.

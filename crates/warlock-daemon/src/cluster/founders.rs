@@ -43,7 +43,8 @@ pub(crate) fn watch(
         while show() {
             let settings = settings.clone();
             let decide = move || Start::decide(&settings, &MachineFiles::read(&settings, None));
-            if let Ok(Start::Found(_)) = spawn_blocking(decide).await {
+            // The next start reports a refusal.
+            if let Ok(Start::Found(_) | Start::Refuse(_)) = spawn_blocking(decide).await {
                 return router.fail(Fatal::Listed);
             }
             tokio::time::sleep(PAUSE).await;

@@ -21,6 +21,7 @@ use warlock_wal::{AnchoredPath, FsDisk, Rivals};
 use self::old_files::OldFiles;
 use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
+use super::edits::Record;
 use super::keys::has_lost;
 use super::offline::{self, BackendOwnership, InDirectory, OfflineError};
 
@@ -236,6 +237,9 @@ impl<'a> Survey<'a> {
         let has_etcd = self.survivor.has_etcd_keys() || self.settings.etcd.listen.is_some();
         // The earlier state may be from before the cluster was secured.
         let protects = self.survivor.dropped.as_ref().is_some_and(report::drops_security);
+        if protects {
+            Record::New.store(directory)?;
+        }
         let access = self.survivor.access();
         let policy = match former {
             Some(BootstrapPolicy::Found(id, _)) if access.founded != Some(id) => former,

@@ -168,9 +168,9 @@ fn fill(
         let incarnation = incarnation_of(&options.seed);
         let policy = BootstrapPolicy::Inherit(incarnation.bits(), settings.security.is_protected);
         bootstrap_policy::store(&data_dir, incarnation, has_policy.then_some(&policy))?;
-        Record::New.store(&data_dir)?;
     }
     warlock_node::restore(disk, &options, &settings.peer.advertise, reader, lineage)?;
+    Record::New.store(&data_dir)?;
     if let Some(key) = key {
         replace(&data_dir.join(KEYRING_FILE), &key.bytes, PRIVATE)?;
     }

@@ -31,6 +31,7 @@ use warlock_store::RedisFault;
 use warlock_wal::{AnchoredPath, Displaced, FsDisk, Identity, KEYRING_FILE};
 
 use crate::cluster::bootstrap_policy::Protection;
+use crate::cluster::edits::Inbox;
 use crate::cluster::{directory, rivals, start};
 pub(crate) use error::{Restart, RunError};
 use listeners::{
@@ -43,8 +44,8 @@ pub(crate) struct Launch {
     pub(crate) settings_file: Option<PathBuf>,
     /// The node discards its state below this slot.
     pub(crate) forget: Option<Slot>,
-    /// The settings after each reload.
-    pub(crate) reloads: std::sync::mpsc::Receiver<Settings>,
+    /// Gets the settings after each reload.
+    pub(crate) edits: Inbox,
 }
 
 /// Runs a node until it is told to stop. `on_open` gets the data directory once it is locked,

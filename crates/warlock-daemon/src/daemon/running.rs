@@ -79,7 +79,7 @@ pub(super) struct Running {
 impl Running {
     pub(super) fn start(
         settings: &Settings,
-        Launch { settings_file, forget, reloads }: Launch,
+        Launch { settings_file, forget, edits }: Launch,
         listeners: Listeners,
         (credentials, protection): (Credentials, Protection),
         recovery: Recovery<FsDisk>,
@@ -94,7 +94,7 @@ impl Running {
         let data_dir = &recovery.identity.disk().path().clone();
         let ((fatal, fatals), (stated, statements)) = (unbounded_channel(), unbounded_channel());
         let edits =
-            EditKeeper::new(settings, data_dir, protection.founded_with(), reloads, fatal.clone());
+            EditKeeper::new(settings, data_dir, protection.founded_with(), edits, fatal.clone());
         let hints =
             secure(settings, data_dir, &shared, &listeners, (&credentials, &protection), edits)?;
         let address = AddressKeeper::new(settings, &recovery, &shared);

@@ -37,7 +37,8 @@ pub(crate) fn start(
     edits: EditKeeper,
 ) -> io::Result<()> {
     edits.close(shared.exposure.get_or_init(|| exposure(settings)), shared);
-    let secrets = NodeSecrets::new(settings, keyring, Arc::downgrade(certificates));
+    let secrets =
+        NodeSecrets::new(settings, keyring, Arc::downgrade(certificates), edits.users_file());
     shared.secrets.get_or_init(|| Box::new(secrets));
     let audit = settings.audit.file.as_deref().map(|path| data_dir.adopt(path));
     let audit = audit.as_ref().map(AuditFile::open).transpose()?;
@@ -86,8 +87,8 @@ fn run(
             }
             warned = warnings;
         }
-        let pause = if shared.opening.is_unsettled() { PERIOD / 10 } else { PERIOD };
+        let is_closed = shared.opening.is_unsettled();
         drop(shared);
-        thread::sleep(pause);
+        edits.pause(PERIOD, is_closed);
     }
 }

@@ -13,8 +13,10 @@ use warlock_runtime::keyring::Keyring;
 use warlock_runtime::process::files::{PRIVATE, replace_through};
 use warlock_runtime::tls::{Certificates, authority};
 use warlock_settings::Settings;
-use warlock_store::access::{Authority, Fingerprint};
+use warlock_store::access::{Authority, Change, Declarations, Edit, Fingerprint};
 use warlock_wal::Secret;
+
+use crate::cluster::edits::UsersFile;
 
 /// The longest `security.users_file`, in bytes.
 const USERS_FILE_LENGTH_MAX: u64 = warlock_store::limits::USERS_LENGTH as u64;
@@ -23,6 +25,7 @@ const USERS_FILE_LENGTH_MAX: u64 = warlock_store::limits::USERS_LENGTH as u64;
 pub(super) struct NodeSecrets {
     keyring: Arc<Keyring>,
     users_file: Option<PathBuf>,
+    edits: UsersFile,
     has_own_certificate: bool,
     /// They refer to the node, which owns this.
     certificates: Weak<Certificates>,
@@ -33,9 +36,16 @@ impl NodeSecrets {
         settings: &Settings,
         keyring: Arc<Keyring>,
         certificates: Weak<Certificates>,
+        edits: UsersFile,
     ) -> Self {
         let users_file = settings.security.users_file.clone();
-        Self { keyring, users_file, has_own_certificate: settings.tls.own.is_some(), certificates }
+        Self {
+            keyring,
+            users_file,
+            edits,
+            has_own_certificate: settings.tls.own.is_some(),
+            certificates,
+        }
     }
 }
 
@@ -61,6 +71,10 @@ impl Secrets for NodeSecrets {
         let suffix = u64::from_le_bytes(*random()?.first_chunk().expect("32 bytes"));
         replace(path, content, suffix)
             .map_err(|it| format!("cannot write {}: {it}", path.display()))
+    }
+
+    fn note_users(&self, users: &Change, known: &Declarations, is_saved: bool) -> Vec<Edit> {
+        self.edits.note(users, known, is_saved)
     }
 
     fn new_authority(&self) -> Result<Authority, String> {

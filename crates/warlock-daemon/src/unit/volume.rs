@@ -120,7 +120,7 @@ mod tests {
         note.record(data).unwrap();
         fs::remove_file(data.join("membership")).unwrap();
         note.record(data).unwrap();
-        assert_eq!(note.of_former_member(), Some(note.0.clone()));
+        assert_eq!(note.of_former_member(), Some(directory.path().join("note")));
     }
 
     #[test]

@@ -15,21 +15,23 @@ pub const DECLARATIONS: &[u8] = b"DECLARATIONS";
 /// What nodes have declared of their settings.
 #[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
 pub struct Declarations {
-    /// The values that edited settings have had, each with its setting, oldest first.
+    /// The number of the newest edit. They count from 1.
+    pub count: u64,
+    /// The setting and the new value of the last edits, oldest first.
     history: Vec<(u64, u64)>,
     /// The ports of the members that `warlock-admin init` or `join` has set up, for a restore.
     pub ports: BTreeMap<u16, Ports>,
 }
 
-/// A change of one setting on a node. The numbers are digests.
+/// A change of one setting on a node. Settings and values are digests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
 pub struct Edit {
     /// The name of the setting, or of a user in the users file.
     pub setting: u64,
-    /// The value that the node had.
-    pub from: u64,
-    /// The value that it has now.
-    pub to: u64,
+    /// The value that the node has now.
+    pub value: u64,
+    /// The number of the edit that had brought its old value, or 0.
+    pub after: u64,
 }
 
 /// What a node serves.
@@ -48,30 +50,33 @@ pub struct Ports {
 }
 
 impl Declarations {
-    /// Whether the edit was applied: the setting has its new value, or has had that since it last
-    /// had the old one.
+    /// The edit of a node that had the `old` value when it last saw the edit with number `seen`.
+    #[must_use]
+    pub fn edit(&self, setting: u64, [old, value]: [u64; 2], seen: u64) -> Edit {
+        let after = self.numbers(setting, old).filter(|it| *it <= seen).max().unwrap_or(0);
+        Edit { setting, value, after }
+    }
+
+    /// Whether the edit was applied: the setting has got its value since it had the old one.
     #[must_use]
     pub fn has(&self, edit: Edit) -> bool {
-        let values = Vec::from_iter(self.values(edit.setting));
-        let since = values.iter().rposition(|it| *it == edit.from).map(|at| &values[at..]);
-        values.last() == Some(&edit.to) || since.is_some_and(|it| it.contains(&edit.to))
+        self.numbers(edit.setting, edit.value).any(|number| number > edit.after)
     }
 
     /// Records an edit. Returns false if it [was applied](Self::has).
     pub fn add(&mut self, edit: Edit) -> bool {
-        if self.has(edit) {
-            return false;
+        let is_new = !self.has(edit);
+        if is_new {
+            self.count += 1;
+            self.history.push((edit.setting, edit.value));
+            self.history.drain(..self.history.len().saturating_sub(EDITS_KEPT));
         }
-        if self.values(edit.setting).next().is_none() {
-            self.history.push((edit.setting, edit.from));
-        }
-        self.history.push((edit.setting, edit.to));
-        self.history.drain(..self.history.len().saturating_sub(EDITS_KEPT));
-        true
+        is_new
     }
 
-    fn values(&self, setting: u64) -> impl Iterator<Item = u64> {
-        self.history.iter().filter(move |it| it.0 == setting).map(|it| it.1)
+    fn numbers(&self, setting: u64, value: u64) -> impl Iterator<Item = u64> {
+        let numbered = (1..=self.count).rev().zip(self.history.iter().rev());
+        numbered.filter(move |it| *it.1 == (setting, value)).map(|it| it.0)
     }
 }
 
@@ -79,36 +84,31 @@ impl Declarations {
 mod tests {
     use super::*;
 
-    const fn edit(from: u64, to: u64) -> Edit {
-        Edit { setting: 1, from, to }
-    }
-
     #[test]
     fn each_edit_is_applied_once_however_late_a_node_makes_it() {
         let mut all = Declarations::default();
-        for (from, to, is_new) in [
-            (1, 2, true),
-            (1, 2, false),
-            (2, 3, true),
+        for (values, seen, is_new) in [
+            ([1, 2], 0, true),
+            ([1, 2], 1, false),
+            ([2, 3], 1, true),
             // A node returns that has missed both.
-            (1, 2, false),
-            (1, 3, false),
-            // The operator goes back, and forth again.
-            (3, 1, true),
-            (1, 2, true),
-            // A node has had settings of its own.
-            (9, 2, false),
-            (9, 3, true),
+            ([1, 2], 0, false),
+            ([1, 3], 0, false),
+            // The operator goes back. Only a node that has seen that goes forth again.
+            ([3, 1], 2, true),
+            ([1, 2], 0, false),
+            ([1, 2], 3, true),
         ] {
-            assert_eq!(all.add(edit(from, to)), is_new, "{from} to {to}");
+            assert_eq!(all.add(all.edit(1, values, seen)), is_new, "{values:?} after {seen}");
         }
-        assert!(all.add(Edit { setting: 2, ..edit(1, 2) }));
+        assert!(all.add(all.edit(2, [1, 2], 0)));
     }
 
     #[test]
-    fn the_oldest_values_are_forgotten() {
-        let mut all = Declarations { history: vec![(2, 0); EDITS_KEPT], ..Declarations::default() };
-        assert!(all.add(edit(1, 2)) && all.has(edit(1, 2)));
-        assert_eq!(all.history.len(), EDITS_KEPT);
+    fn the_oldest_edits_are_forgotten() {
+        let (count, history) = (EDITS_KEPT as u64, vec![(2, 0); EDITS_KEPT]);
+        let mut all = Declarations { count, history, ..Declarations::default() };
+        let edit = all.edit(1, [1, 2], count);
+        assert!(all.add(edit) && all.has(edit) && all.history.len() == EDITS_KEPT);
     }
 }

@@ -82,7 +82,7 @@ impl Tokens {
                 revoked.last().ok_or(NO_SUCH_TOKEN)?;
             }
             TokenChange::Claim { hash, directory } => {
-                self.claim(&hash, directory, date_us, are_uses_free)?
+                self.claim(&hash, directory, date_us, are_uses_free)?;
             }
             TokenChange::Spend { hash, directory } => {
                 let is_it = |it: &&mut Token| (it.hash, it.directory) == (hash, Some(directory));

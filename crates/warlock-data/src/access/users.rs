@@ -143,7 +143,7 @@ impl Users {
         match change {
             UsersChange::Set { name, rules } => {
                 self.named(name.as_bytes()).is_some_and(|account| {
-                    account.clone().with_rules(rules).is_ok_and(|new| new.line() == account.line())
+                    account.clone().with_rules(rules).is_ok_and(|new| new.has_rights_of(account))
                 })
             }
             UsersChange::Delete(names) => {

@@ -523,7 +523,7 @@ pub const USER_COMMAND_RULES: usize = 1024;
 /// Limit (cluster): Valid join tokens. A further one is refused until you revoke one.
 pub const JOIN_TOKENS: usize = 64;
 
-/// Values of edited settings that a cluster remembers: two for each user of a full users file, and
+/// Edits of settings that a cluster remembers: two for each user of a full users file, and
 /// some more.
 pub const EDITS_KEPT: usize = 2 * USERS_MAX + 64;
 

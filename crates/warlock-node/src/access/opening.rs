@@ -50,6 +50,8 @@ struct Reasons {
     unsettled: Option<Closure>,
     /// It counts once `closure` is gone.
     misplacement: Option<Until>,
+    /// What the published status names. A node that serves must not report that it is closed.
+    reported: Option<Closure>,
 }
 
 impl Opening {
@@ -80,7 +82,7 @@ impl Opening {
     /// policy.
     pub fn can_settle(&self, store: &Reader) -> bool {
         let is_pending = |it: Closure| matches!(it.until, Until::Member | Until::Founded(_));
-        self.is_current.load(Ordering::Acquire) && !self.closure(store).is_some_and(is_pending)
+        self.is_current.load(Ordering::Acquire) && !self.due(store).is_some_and(is_pending)
     }
 
     /// Says whether the node waits until it is [addressed](Until::Addressed).
@@ -91,17 +93,32 @@ impl Opening {
     }
 
     fn publish(&self, own: &Reasons) {
-        let is_closed =
-            own.closure.is_some() || own.unsettled.is_some() || own.misplacement.is_some();
+        let is_closed = own.closure.is_some()
+            || own.unsettled.is_some()
+            || own.misplacement.is_some()
+            || own.reported.is_some();
         self.is_closed.store(is_closed, Ordering::Release);
     }
 
-    /// The closure, unless the state has ended it. Read the users only after this call.
+    /// Records what was [due](Self::due) when the status was published.
+    pub(crate) fn note_reported(&self, closure: Option<Closure>) {
+        let mut own = self.reasons.lock();
+        own.reported = closure;
+        self.publish(&own);
+    }
+
+    /// The closure, until the state has ended it and the status says so. Read the users only after
+    /// this call.
     #[inline]
     pub(crate) fn closure(&self, store: &Reader) -> Option<Closure> {
         if !self.is_closed.load(Ordering::Acquire) {
             return None;
         }
+        self.due(store).or_else(|| self.reasons.lock().reported)
+    }
+
+    /// The closure, unless the state has ended it.
+    pub(crate) fn due(&self, store: &Reader) -> Option<Closure> {
         let (mut own, access) = (self.reasons.lock(), store.access());
         own.closure.take_if(|it| match it.until {
             Until::Member | Until::Settled | Until::Addressed { .. } => false,

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use warlock_store::access::{Authority, Fingerprint};
+use warlock_store::access::{Authority, Change, Declarations, Edit, Fingerprint};
 
 use crate::access::status::CertificateNotice;
 
@@ -18,6 +18,12 @@ pub trait Secrets: Debug + Send + Sync + 'static {
 
     /// Replaces `security.users_file` atomically and durably.
     fn save_users_file(&self, content: &[u8]) -> Result<(), String>;
+
+    /// Takes note that `ACL LOAD` puts the `users` of the file into force, or that `ACL SAVE` has
+    /// written them. Returns the edits that the file has, so that no later start applies them.
+    fn note_users(&self, _users: &Change, _known: &Declarations, _is_saved: bool) -> Vec<Edit> {
+        Vec::new()
+    }
 
     /// Makes a certificate authority, and stores its private key durably.
     fn new_authority(&self) -> Result<Authority, String>;

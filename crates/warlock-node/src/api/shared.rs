@@ -15,7 +15,7 @@ use warlock_wal::ClusterId;
 
 use super::read_proof::ReadProof;
 use crate::access::logins::Logins;
-use crate::access::opening::{Closure, Opening, Until};
+use crate::access::opening::{Closure, Opening};
 use crate::access::openness::{Exposure, Openness, Port};
 use crate::access::secrets::Secrets;
 use crate::access::status::CertificateNotice;
@@ -397,14 +397,6 @@ impl Shared {
     #[must_use]
     pub fn closure(&self) -> Option<Closure> {
         self.opening.closure(&self.store)
-    }
-
-    /// Whether a published status is unready for a closure that has ended since. Clients are served
-    /// at once, and the status follows at the next tick.
-    #[must_use]
-    pub fn has_opened_since(&self, reason: &str) -> bool {
-        let has_reason = |until| Closure { is_total: false, until }.reason() == reason;
-        [Until::Founded(0), Until::Settled].into_iter().any(has_reason) && self.closure().is_none()
     }
 
     /// What a read rests on while this node is the master.

@@ -151,7 +151,9 @@ impl Health {
         if status.unready.is_none() && status.is_level() {
             self.shared.logins.note_users_known();
         }
-        status.unready = status.unready.or_else(|| Some(self.shared.closure()?.reason().into()));
+        let closure =
+            self.shared.opening.due(&self.shared.store).filter(|_| status.unready.is_none());
+        status.unready = status.unready.or(closure.map(|it| it.reason().into()));
         let is_unusable = || self.shared.lacks_required_certificate();
         status.unready =
             status.unready.or_else(|| is_unusable().then(|| NO_CERTIFICATE.to_owned()));
@@ -161,6 +163,8 @@ impl Health {
         }
         self.shared.counters.activity.journal.lock().compare(&published, &status);
         *published = Arc::new(status);
+        drop(published);
+        self.shared.opening.note_reported(closure);
     }
 
     /// Shows this node's read lease as its workers see it. It may have run out on the way here.

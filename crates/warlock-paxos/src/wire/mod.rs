@@ -3,8 +3,8 @@
 mod batch;
 mod boots;
 mod codec;
-#[cfg(feature = "simulation")]
 mod confirmation;
+#[cfg(feature = "simulation")]
 mod display;
 mod horizon;
 mod message;

@@ -20,7 +20,7 @@ pub fn unready(shared: &Shared, now: Instant) -> Option<String> {
     } else if now.since(status.at) > STATUS_AGE_MAX {
         "the core of this node does not answer"
     } else {
-        return status.unready.clone().filter(|reason| !shared.has_opened_since(reason));
+        return status.unready.clone();
     };
     Some(reason.to_owned())
 }

@@ -116,7 +116,7 @@ fn a_recovered_cluster_keeps_its_authority_and_a_restored_one_makes_another() {
 }
 
 #[test]
-fn only_a_cluster_founded_from_the_shipped_settings_denies_another_machine() {
+fn no_new_upgraded_or_restored_cluster_serves_another_machine_unasked() {
     needs!(Root, "ip");
     let (founded, joiner, old_settings, old_directory, old_backup) = (1, 2, 3, 4, 5);
     let mut cluster = Cluster::builder().nodes(5).with_network().prepare();
@@ -148,10 +148,13 @@ fn only_a_cluster_founded_from_the_shipped_settings_denies_another_machine() {
         start(cluster.node_mut(id), &[]);
     }
 
-    assert!(first_answer(cluster.node(founded)).contains("DENIED"));
-    for id in [old_settings, old_directory, old_backup] {
-        assert_eq!(first_answer(cluster.node(id)), "OK", "n{id}");
+    for id in [founded, old_settings, old_backup] {
+        assert!(first_answer(cluster.node(id)).contains("DENIED"), "n{id}");
     }
+    let refused = cluster.node_mut(old_directory).finish();
+    assert!(refused.code == Some(2) && refused.log.contains("security.protected"), "{refused:?}");
+    start(cluster.node_mut(old_directory), &["--security.protected", "off"]);
+    assert_eq!(first_answer(cluster.node(old_directory)), "OK");
     let loopback = SocketAddr::from((Ipv4Addr::LOCALHOST, cluster.node(founded).client.port()));
     let mut local = Client::new(cluster.node(founded).try_stream(loopback).unwrap()).unwrap();
     assert_eq!(local.text(&["EXISTS", "stranger"]), "0");

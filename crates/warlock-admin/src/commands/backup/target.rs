@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{OFlags, fcntl_getfl};
 use warlock_errors::ErrorCode;
+use warlock_terminal::secrets::keep_private;
 
 use crate::output::failure::Failure;
 
@@ -33,7 +34,7 @@ impl Target {
             _ if is_stdout && is_closed(&stdout) => {
                 return Err(fail(io::Error::other("standard output is closed")));
             }
-            _ if is_stdout => stdout,
+            _ if is_stdout => keep_private(&stdout).map(|()| stdout).map_err(fail)?,
             Ok(kind) if kind.is_block_device() && !overwrite => return Err(exists(path)),
             Ok(kind) if !kind.is_file() && !kind.is_dir() => {
                 File::options().write(true).open(path).map_err(fail)?

@@ -58,7 +58,12 @@ pub(super) fn run(name: &str, replaces: bool, output: &Output) -> Result<(), Fai
 
 /// Does what is due. The error says what is not done yet.
 fn step(api: &Api, name: &str, replaces: bool) -> Result<(), String> {
-    let set = api.get(APPS, &format!("statefulsets/{name}"))?;
+    let resource = format!("statefulsets/{name}");
+    let mut set = api.get(APPS, &resource)?;
+    if replaces && set["spec"]["updateStrategy"]["type"] != "OnDelete" {
+        set["spec"]["updateStrategy"] = json!({ "type": "OnDelete" });
+        set = api.call("PUT", APPS, &resource, &set)?;
+    }
     if set["status"]["observedGeneration"] != set["metadata"]["generation"] {
         return Err("waiting for the controller of the StatefulSet".to_owned());
     }

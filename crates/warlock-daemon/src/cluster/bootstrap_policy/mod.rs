@@ -140,7 +140,7 @@ impl PolicyKeeper {
     /// Must precede the record of the founding of the cluster with this id.
     pub(super) fn record_founding(&self, id: u128) -> io::Result<()> {
         let founding = &self.protection.founding;
-        Record::of(&self.protection.declared).store(&self.protection.directory)?;
+        Record::of(&self.protection.declared, 0).store(&self.protection.directory)?;
         self.record(
             (!founding.changes.is_empty()).then(|| BootstrapPolicy::Found(id, founding.clone())),
         )

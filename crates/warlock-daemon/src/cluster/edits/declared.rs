@@ -12,6 +12,9 @@ use crate::cluster::bootstrap_policy::read_users;
 pub(super) const PROTECTED: &str = "security.protected";
 pub(super) const PASSWORD: &str = "security.password";
 
+/// The value of `security.protected` while nobody gives one. Writing `on` is then an edit.
+const BY_DEFAULT: &str = "default";
+
 /// The name of a user follows.
 pub(super) const USER: &str = "user ";
 
@@ -27,10 +30,6 @@ pub(crate) struct Declared {
     values: BTreeMap<String, Words>,
     /// Without a users file, no user counts as removed from it.
     pub(super) has_users_file: bool,
-    /// Somebody has given `security.protected`.
-    pub(super) is_protection_chosen: bool,
-    /// Digests that stand in for values which are not to be applied now.
-    pub(super) kept: BTreeMap<String, u64>,
 }
 
 impl Declared {
@@ -46,12 +45,10 @@ impl Declared {
     /// The users are those that one of the `changes` loads.
     pub(in crate::cluster) fn of(settings: &Settings, changes: &[Change]) -> Self {
         let security = &settings.security;
-        let mut declared = Self {
-            has_users_file: security.users_file.is_some(),
-            is_protection_chosen: security.is_protection_chosen,
-            ..Self::default()
-        };
-        declared.set(PROTECTED, if security.is_protected { "yes" } else { "no" });
+        let mut declared =
+            Self { has_users_file: security.users_file.is_some(), ..Self::default() };
+        let chosen = if security.is_protected { "yes" } else { "no" };
+        declared.set(PROTECTED, if security.is_protection_chosen { chosen } else { BY_DEFAULT });
         security.password.iter().for_each(|it| declared.set(PASSWORD, &format!("#{}", it.hex())));
         settings.cluster.presets.iter().for_each(|(name, value)| declared.set(name, value));
         changes.iter().for_each(|change| declared.add_users(change));
@@ -62,16 +59,22 @@ impl Declared {
     pub(super) fn of_founding(changes: &[Change]) -> Self {
         let mut declared = Self::default();
         for change in changes {
-            match change {
-                _ if *change == protection(true) => declared.set(PROTECTED, "yes"),
-                Change::Users(UsersChange::Set { rules, .. })
-                    if rules.iter().all(|it| it.starts_with(b"#")) =>
-                {
-                    declared.values.insert(PASSWORD.to_owned(), rules.clone());
-                }
-                _ => declared.add_users(change),
+            declared.add_users(change);
+            if *change == protection(true) {
+                declared.set(PROTECTED, "yes");
+            } else if let Change::Users(UsersChange::Set { rules, .. }) = change
+                && rules.iter().all(|it| it.starts_with(b"#"))
+            {
+                declared.values.insert(PASSWORD.to_owned(), rules.clone());
             }
         }
+        declared
+    }
+
+    /// Only the users that a change loads.
+    pub(super) fn of_users(change: &Change) -> Self {
+        let mut declared = Self { has_users_file: true, ..Self::default() };
+        declared.add_users(change);
         declared
     }
 
@@ -87,20 +90,24 @@ impl Declared {
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
-        self.values.keys().chain(self.kept.keys())
+        self.values.keys()
     }
 
     pub(super) fn digest(&self, name: &str) -> u64 {
-        let own = || self.values.get(name).map_or(ABSENT, |words| digest(&words.join(&b'\n')));
-        self.kept.get(name).copied().unwrap_or_else(own)
+        self.values.get(name).map_or(ABSENT, |words| digest(&words.join(&b'\n')))
     }
 
     pub(super) fn is_protected(&self) -> bool {
-        self.digest(PROTECTED) == digest(b"yes")
+        ![ABSENT, digest(b"no")].contains(&self.digest(PROTECTED))
     }
 
-    /// The change that gives a setting its value, unless its removal changes nothing.
-    pub(super) fn change(&self, name: &str) -> Option<Change> {
+    pub(super) fn is_protection_chosen(&self) -> bool {
+        self.digest(PROTECTED) != digest(BY_DEFAULT.as_bytes())
+    }
+
+    /// The change that gives a setting its value, unless its removal changes nothing. A new
+    /// password ends the `old_password`, even if `ACL SAVE` has copied it into the users file.
+    pub(super) fn change(&self, name: &str, old_password: u64) -> Option<Change> {
         let (words, default) = (self.values.get(name), format!("{USER}{}", Account::DEFAULT_NAME));
         let set =
             |name: &str, rules| Change::Users(UsersChange::Set { name: name.to_owned(), rules });
@@ -110,7 +117,10 @@ impl Declared {
             (PASSWORD, _, None) | (_, Some(Account::DEFAULT_NAME), None) => return None,
             (PASSWORD, ..) => {
                 let of_file = self.values.get(&default).into_iter().flatten();
-                let passwords = of_file.filter(|it| it.starts_with(b"#")).chain(password).cloned();
+                let passwords = of_file
+                    .filter(|it| it.starts_with(b"#") && digest(it) != old_password)
+                    .chain(password)
+                    .cloned();
                 set(
                     Account::DEFAULT_NAME,
                     [b"resetpass".to_vec()].into_iter().chain(passwords).collect(),

@@ -8,9 +8,8 @@ mod declared;
 mod plan;
 mod record;
 
-use std::path::Path;
-use std::sync::mpsc::Receiver;
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::access::openness::Exposure;
@@ -18,7 +17,7 @@ use warlock_node::{Fatal, Shared};
 use warlock_paxos::NodeId;
 use warlock_settings::Settings;
 use warlock_store::Feature;
-use warlock_store::access::{Act, Change, Ports};
+use warlock_store::access::{Act, Change, Declarations, Edit, Ports};
 use warlock_wal::AnchoredPath;
 
 pub(super) use self::declared::{Declared, presets, protection};
@@ -32,38 +31,76 @@ pub(crate) const KEYS: [&str; 4] =
 /// The time after which an act that has not taken effect is proposed again.
 const REPETITION: Duration = Duration::from_millis(500);
 
+/// The time between two steps while the keeper waits for the log.
+const SHORT_PAUSE: Duration = Duration::from_millis(10);
+
+/// How long the keeper waits for the act of an `ACL LOAD`.
+const LOAD_PATIENCE: Duration = Duration::from_secs(30);
+
+/// What other threads tell the keeper.
+pub(crate) enum News {
+    /// The settings after a reload.
+    Reloaded(Box<Settings>),
+    /// The users of the file, which `ACL LOAD` proposes or, with the flag, `ACL SAVE` has written.
+    Users(Declared, bool),
+}
+
+/// The queue of a keeper.
+pub(crate) struct Inbox {
+    pub(crate) tx: Sender<News>,
+    rx: Receiver<News>,
+}
+
+impl Inbox {
+    pub(crate) fn new() -> Self {
+        let (tx, rx) = channel();
+        Self { tx, rx }
+    }
+}
+
+/// Tells the keeper of `ACL LOAD` and `ACL SAVE`, from any thread.
+#[derive(Debug)]
+pub(crate) struct UsersFile {
+    directory: AnchoredPath,
+    keeper: Sender<News>,
+}
+
+impl UsersFile {
+    /// Returns the edits among the `users` that the cluster lacks.
+    pub(crate) fn note(&self, users: &Change, known: &Declarations, is_saved: bool) -> Vec<Edit> {
+        let (users, record) = (Declared::of_users(users), Record::load(&self.directory));
+        let edits = plan::edited_users(&users, &record, known).into_iter().map(|it| it.1);
+        let edits = edits.filter(|it| !known.has(*it)).collect();
+        let _stopping = self.keeper.send(News::Users(users, is_saved));
+        edits
+    }
+}
+
 /// Keeps the cluster in step with the settings of a running node.
 pub(crate) struct EditKeeper {
     settings: Settings,
     directory: AnchoredPath,
     /// The values with which this node has founded the cluster.
     founded: Declared,
-    /// The settings after each reload.
-    reloads: Receiver<Settings>,
+    inbox: Inbox,
     fatal: UnboundedSender<Fatal>,
     task: Task,
-    /// The users file when it was last read, and the version of the users that it was compared
-    /// with.
-    seen: Seen,
+    /// Until then a refusal stops the node.
+    has_settled: bool,
     proposed: Option<Instant>,
 }
 
 enum Task {
-    /// Reads the settings. Unless the node `has_settled` before, a refusal stops it.
-    Read { has_settled: bool },
+    /// Reads the settings.
+    Read,
     /// Applies what they declare.
-    Apply { has_settled: bool, declared: Declared },
-    /// Waits for a reload.
-    Watch,
+    Apply(Declared),
+    /// Records the users of an `ACL LOAD` that began at this time, once it is applied.
+    Adopt(Declared, Instant),
+    /// Follows the edits of other nodes, of which it has seen so many.
+    Watch(Option<u64>),
     /// The node stops.
     Refused,
-}
-
-#[derive(Default)]
-struct Seen {
-    stamp: Option<(SystemTime, u64)>,
-    declared: Declared,
-    version: Option<u64>,
 }
 
 impl EditKeeper {
@@ -71,22 +108,25 @@ impl EditKeeper {
         settings: &Settings,
         directory: &AnchoredPath,
         founded_with: &[Change],
-        reloads: Receiver<Settings>,
+        inbox: Inbox,
         fatal: UnboundedSender<Fatal>,
     ) -> Self {
         let (settings, directory) = (settings.clone(), directory.clone());
-        let (founded, task) =
-            (Declared::of_founding(founded_with), Task::Read { has_settled: false });
+        let (founded, task) = (Declared::of_founding(founded_with), Task::Read);
         Self {
             settings,
             directory,
             founded,
-            reloads,
+            inbox,
             fatal,
             task,
-            seen: Seen::default(),
+            has_settled: false,
             proposed: None,
         }
+    }
+
+    pub(crate) fn users_file(&self) -> UsersFile {
+        UsersFile { directory: self.directory.clone(), keeper: self.inbox.tx.clone() }
     }
 
     /// Closes the node if its cluster may lack what the settings declare.
@@ -97,117 +137,126 @@ impl EditKeeper {
         shared.opening.set_unsettled(is_total);
     }
 
+    /// Waits for news, for the `period` at most. Shorter if the node is closed or has proposed.
+    pub(crate) fn pause(&mut self, period: Duration, is_closed: bool) {
+        let is_waiting = is_closed || matches!(self.task, Task::Apply(_) | Task::Adopt(..));
+        match self.inbox.rx.recv_timeout(if is_waiting { SHORT_PAUSE } else { period }) {
+            _ if matches!(self.task, Task::Refused) => {}
+            Ok(News::Reloaded(new)) => {
+                let users_file = self.settings.security.users_file.take();
+                (self.settings.security, self.settings.cluster.presets) =
+                    (new.security, new.cluster.presets);
+                (self.settings.security.users_file, self.task) = (users_file, Task::Read);
+            }
+            Ok(News::Users(users, true)) => {
+                _ = self.adopt(&users, &Declarations::default(), |_| true);
+            }
+            Ok(News::Users(users, false)) if self.has_settled => {
+                self.task = Task::Adopt(users, Instant::now());
+            }
+            Ok(News::Users(..)) | Err(_) => {}
+        }
+    }
+
     /// Does what is due. It may wait for the disk.
     pub(crate) fn step(&mut self, shared: &Shared) {
-        if let Some(reloaded) = self.reloads.try_iter().last() {
-            self.reload(reloaded);
-        }
         if !shared.opening.can_settle(&shared.store) {
             return;
         }
-        let outcome = match std::mem::replace(&mut self.task, Task::Watch) {
-            Task::Read { has_settled } => Declared::read(&self.settings, Some(&shared.store))
-                .and_then(|declared| self.apply(declared, has_settled, shared))
-                .map_err(|why| (why, has_settled)),
-            Task::Apply { has_settled, declared } => {
-                self.apply(declared, has_settled, shared).map_err(|why| (why, has_settled))
+        let known = shared.store.security().declarations();
+        let next = match std::mem::replace(&mut self.task, Task::Refused) {
+            Task::Read => Declared::read(&self.settings, Some(&shared.store))
+                .and_then(|declared| self.apply(declared, shared)),
+            Task::Apply(declared) => self.apply(declared, shared),
+            Task::Adopt(users, began) => {
+                let is_over = self.adopt(&users, &known, |it| known.has(it));
+                Ok(match is_over || began.elapsed() > LOAD_PATIENCE {
+                    true => Task::Watch(None),
+                    false => Task::Adopt(users, began),
+                })
             }
-            Task::Watch => return self.watch(shared),
-            Task::Refused => return self.task = Task::Refused,
+            Task::Watch(seen) => {
+                self.watch(Some(known.count).filter(|it| seen != Some(*it)), shared);
+                Ok(Task::Watch(Some(known.count)))
+            }
+            Task::Refused => Ok(Task::Refused),
         };
-        match outcome {
-            Ok(()) => {}
-            Err((why, true)) => {
+        match next {
+            Ok(task) => self.task = task,
+            Err(why) if self.has_settled => {
                 tracing::error!(
                     "the settings were not applied, and the next start will fail: {why}"
                 );
+                self.task = Task::Watch(None);
             }
-            Err((why, false)) => {
-                self.task = Task::Refused;
-                let _stopping = self.fatal.send(Fatal::Settings(why));
-            }
+            Err(why) => _ = self.fatal.send(Fatal::Settings(why)),
         }
-    }
-
-    fn reload(&mut self, reloaded: Settings) {
-        let users_file = self.settings.security.users_file.take();
-        (self.settings.security, self.settings.cluster.presets) =
-            (reloaded.security, reloaded.cluster.presets);
-        self.settings.security.users_file = users_file;
-        self.task = match self.task {
-            Task::Read { has_settled } | Task::Apply { has_settled, .. } => {
-                Task::Read { has_settled }
-            }
-            Task::Watch => Task::Read { has_settled: true },
-            Task::Refused => Task::Refused,
-        };
     }
 
     /// Proposes the edits that the cluster lacks, or records that it has them all.
-    fn apply(
-        &mut self,
-        declared: Declared,
-        has_settled: bool,
-        shared: &Shared,
-    ) -> Result<(), String> {
+    fn apply(&mut self, declared: Declared, shared: &Shared) -> Result<Task, String> {
         let record = Record::load(&self.directory);
-        let plan = plan::plan(&declared, &record, &self.founded, &Cluster::of(shared));
-        let store = |new: Record| {
-            if let Err(error) = (new != record).then(|| new.store(&self.directory)).transpose() {
-                tracing::warn!(%error, "cannot record which settings the cluster has applied");
-            }
-        };
-        match plan {
+        match plan::plan(&declared, &record, &self.founded, &Cluster::of(shared)) {
             Plan::Propose(names, changes) => {
                 let text = format!("{} has edited {}", self.settings.node_id, names.join(", "));
                 self.propose(Act::of_node(text, changes), shared);
-                self.task = Task::Apply { has_settled, declared };
+                Ok(Task::Apply(declared))
             }
-            Plan::Settled(new, notes) => {
-                store(new);
-                notes.iter().for_each(|note| tracing::warn!("{note}"));
+            Plan::Settled(new, kept) => {
+                self.store(&new, &record);
+                for name in kept {
+                    tracing::warn!("the cluster keeps its {name}, which differs from the settings");
+                }
                 shared.opening.set_unsettled(None);
-                self.proposed = None;
+                (self.has_settled, self.proposed) = (true, None);
+                Ok(Task::Watch(None))
             }
             Plan::Refuse(new, why) => {
-                new.into_iter().for_each(store);
-                return Err(why);
+                new.iter().for_each(|new| self.store(new, &record));
+                Err(why)
             }
         }
-        Ok(())
+    }
+
+    /// Records the edited lines of the users file that are applied. Returns whether all are.
+    fn adopt(
+        &self,
+        users: &Declared,
+        known: &Declarations,
+        is_applied: impl Fn(Edit) -> bool,
+    ) -> bool {
+        let record = Record::load(&self.directory);
+        let (mut new, edited) = (record.clone(), plan::edited_users(users, &record, known));
+        let applied = Vec::from_iter(edited.iter().filter(|it| is_applied(it.1)));
+        applied.iter().for_each(|(name, edit)| new.set(name, edit.value));
+        self.store(&new, &record);
+        applied.len() == edited.len()
+    }
+
+    /// Declares the ports, and records the number of a `newest` edit.
+    fn watch(&mut self, newest: Option<u64>, shared: &Shared) {
+        if let Some(newest) = newest
+            && let record = Record::load(&self.directory)
+            && let Record::Known(digests, _) = &record
+        {
+            self.store(&Record::Known(digests.clone(), newest), &record);
+        }
+        let changes = self.port_changes(shared);
+        if !changes.is_empty() {
+            self.propose(Act::of_node("", changes), shared);
+        }
+    }
+
+    fn store(&self, new: &Record, old: &Record) {
+        if let Err(error) = (new != old).then(|| new.store(&self.directory)).transpose() {
+            tracing::warn!(%error, "cannot record which settings the cluster has applied");
+        }
     }
 
     fn propose(&mut self, act: Act, shared: &Shared) {
         if self.proposed.is_none_or(|it| it.elapsed() > REPETITION) {
             shared.propose(act);
             self.proposed = Some(Instant::now());
-        }
-    }
-
-    /// Declares the ports, and takes note of the lines of the users file that `ACL LOAD` or `ACL
-    /// SAVE` has put into force, so that the next start does not apply them again.
-    fn watch(&mut self, shared: &Shared) {
-        let changes = self.port_changes(shared);
-        if !changes.is_empty() {
-            self.propose(Act::of_node("", changes), shared);
-        }
-        let Some(path) = &self.settings.security.users_file else { return };
-        if let stamp = stamp(path)
-            && stamp != self.seen.stamp
-        {
-            let declared = Declared::read(&self.settings, Some(&shared.store));
-            let Ok(declared) = declared else {
-                return self.seen = Seen { stamp, ..Seen::default() };
-            };
-            self.seen = Seen { stamp, declared, version: None };
-        }
-        let version = Some(shared.store.security().version());
-        if std::mem::replace(&mut self.seen.version, version) != version {
-            let record = Record::load(&self.directory);
-            if let Some(declared) = plan::loaded(&self.seen.declared, &record, &Cluster::of(shared))
-            {
-                self.task = Task::Apply { has_settled: true, declared };
-            }
         }
     }
 
@@ -232,11 +281,6 @@ impl EditKeeper {
         let own = is_new.then_some(Change::Ports(node_id.number(), Some(own)));
         former.map(|node| Change::Ports(*node, None)).chain(own).collect()
     }
-}
-
-fn stamp(path: &Path) -> Option<(SystemTime, u64)> {
-    let facts = path.metadata().ok()?;
-    Some((facts.modified().ok()?, facts.len()))
 }
 
 #[cfg(test)]

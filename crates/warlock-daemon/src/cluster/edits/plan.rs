@@ -13,7 +13,7 @@ use warlock_store::access::{Access, Account, Change, Declarations, Edit};
 use warlock_store::entry::User;
 use warlock_store::{Feature, Settings};
 
-use super::declared::{ABSENT, Declared, PASSWORD, PROTECTED, USER, digest};
+use super::declared::{ABSENT, Declared, PASSWORD, PROTECTED, USER, digest, protection};
 use super::record::Record;
 
 /// Stands for `security.protected` in the record of a node that has asked for a choice.
@@ -22,8 +22,9 @@ const UNCHOSEN: u64 = 1;
 /// The most names that an entry of the audit trail lists.
 const NAMES_SHOWN: usize = 20;
 
-const OPEN: &str = "the cluster is open to other machines, and security.protected is on. To keep \
-                    it open, set security.protected = \"off\".";
+const PASSWORD_REMOVED: &str = "security.password is no longer set, and the cluster still has that \
+                                password. Set it again. To do without it, first run CONFIG SET \
+                                requirepass \"\"";
 
 /// What the state says, and how this node can be reached.
 #[derive(Clone, Default)]
@@ -42,7 +43,8 @@ pub(super) struct Cluster {
 pub(super) enum Plan {
     /// The cluster lacks the edits of these settings.
     Propose(Vec<String>, Vec<Change>),
-    /// It has them all. The node keeps this record, and logs where the cluster still differs.
+    /// It has them all. The node keeps this record, and logs that the cluster keeps other values
+    /// for these settings.
     Settled(Record, Vec<String>),
     /// The node must not serve, for this reason.
     Refuse(Option<Record>, String),
@@ -68,13 +70,12 @@ impl Cluster {
 
     /// Whether the state already is as `change` would leave it.
     fn has(&self, change: &Change) -> bool {
-        match change {
-            Change::Users(change) => self.access.users.has(change),
-            Change::Policy { name, value } => self.access.policy.get(name) == value,
-            Change::Settings(encoded) => {
-                self.settings.clone().changed(encoded, |_| true).as_ref() == Some(&self.settings)
-            }
-            _ => false,
+        if let Change::Users(change) = change {
+            self.access.users.has(change)
+        } else if let Change::Settings(encoded) = change {
+            self.settings.clone().changed(encoded, |_| true).as_ref() == Some(&self.settings)
+        } else {
+            *change == protection(self.access.policy.is_protected)
         }
     }
 
@@ -96,10 +97,10 @@ impl Cluster {
     fn after(&self, changes: &[Change]) -> Result<Access, String> {
         let mut access = Access::clone(&self.access);
         for change in changes {
-            match change {
-                Change::Users(change) => drop(access.users.apply(change.clone())?),
-                Change::Policy { name, value } => access.policy.set(name, value.as_bytes())?,
-                _ => {}
+            if let Change::Users(change) = change {
+                access.users.apply(change.clone())?;
+            } else if let Change::Policy { name, value } = change {
+                access.policy.set(name, value.as_bytes())?;
             }
         }
         Ok(access)
@@ -116,9 +117,19 @@ pub(super) fn closure(declared: &Declared, record: &Record, exposure: &Exposure)
 
 /// The settings whose values the record does not have.
 fn differing<'a>(declared: &'a Declared, record: &'a Record) -> BTreeSet<&'a str> {
-    let names = declared.names().chain(record.digests().map(|it| it.0)).map(String::as_str);
+    let names = declared.names().chain(record.names()).map(String::as_str);
     let names = names.filter(|name| declared.has_users_file || !name.starts_with(USER));
-    names.filter(|name| record.digest(name).unwrap_or(ABSENT) != declared.digest(name)).collect()
+    names.filter(|name| record.digest(name) != declared.digest(name)).collect()
+}
+
+/// The users whose lines the record does not have, each with its edit.
+pub(super) fn edited_users<'a>(
+    users: &'a Declared,
+    record: &'a Record,
+    known: &Declarations,
+) -> Vec<(&'a str, Edit)> {
+    let names = differing(users, record).into_iter().filter(|name| name.starts_with(USER));
+    names.map(|name| (name, record.edit(name, users, known))).collect()
 }
 
 /// `founded` has the values with which this node has founded the cluster, if it has.
@@ -128,55 +139,52 @@ pub(super) fn plan(
     founded: &Declared,
     cluster: &Cluster,
 ) -> Plan {
-    let is_known = matches!(record, Record::Known(_));
-    let (mut next, mut edited) = (Record::of(declared), differing(declared, record));
-    let mut notes = Vec::new();
-    if !is_known {
+    let mut next = Record::of(declared, cluster.declarations.as_ref().map_or(0, |it| it.count));
+    let (mut edited, mut kept) = (differing(declared, record), BTreeSet::new());
+    if !matches!(record, Record::Known(..)) {
         if let Some(why) = stricter(declared, record, founded, cluster) {
             return Plan::Refuse(None, why);
         }
-        let (applied, others) = (edited.into_iter())
-            .partition(|name| *name == PASSWORD && cluster.lets_anybody_in() || *name == PROTECTED);
-        edited = applied;
-        notes = differences(declared, &others, cluster);
+        let is_first_password = |name: &&str| *name == PASSWORD && cluster.lets_anybody_in();
+        (edited, kept) = edited.into_iter().partition(is_first_password);
     }
     let last = record.digest(PROTECTED);
-    if last.is_none() || last == Some(UNCHOSEN) && !declared.is_protection_chosen {
+    if last == ABSENT || last == UNCHOSEN && !declared.is_protection_chosen() {
         edited.remove(PROTECTED);
-        let is_open = declared.is_protected() && Openness(&cluster.access).is_open();
-        if is_open && !cluster.was_opened && !founded.is_protected() {
-            let has_edits = !edited.is_empty();
+        let is_chosen = !declared.is_protected() || cluster.was_opened || founded.is_protected();
+        if !is_chosen && Openness(&cluster.access).is_open() {
             if !Openness(&cluster.access).warnings(&cluster.exposure).is_empty() {
-                return refuse_open(declared, record, next, has_edits);
+                // A node that has asked for a choice takes a value that is given next for an edit.
+                let asks = !declared.is_protection_chosen() && edited.is_empty();
+                next.set(PROTECTED, UNCHOSEN);
+                return Plan::Refuse(asks.then_some(next), choice(asks, cluster));
             }
-            // The node asks again when it has ports that other machines reach.
-            if let Record::Known(digests) = &mut next {
-                digests.remove(PROTECTED);
-            }
+            // The node asks when it has ports that other machines reach.
+            next.set(PROTECTED, ABSENT);
         }
+        kept.remove(PROTECTED);
     }
-    let old_password = record.digest(PASSWORD).filter(|_| declared.digest(PASSWORD) == ABSENT);
-    if old_password.is_some_and(|it| cluster.has_password(it)) {
+    let old_password = record.digest(PASSWORD);
+    if declared.digest(PASSWORD) == ABSENT && cluster.has_password(old_password) {
         return Plan::Refuse(None, PASSWORD_REMOVED.to_owned());
     }
+    // Before feature version 6, each node applies its own edits.
+    let known = cluster.declarations.as_ref().filter(|_| matches!(record, Record::Known(..)));
+    let lacking = |name: &str| declared.change(name, old_password).filter(|it| !cluster.has(it));
     let (mut names, mut changes) = (Vec::new(), Vec::new());
     for name in edited {
-        let (from, to) = (record.digest(name).unwrap_or(ABSENT), declared.digest(name));
-        let edit = Edit { setting: digest(name.as_bytes()), from, to };
-        let change = declared.change(name).filter(|it| !cluster.has(it));
-        // Before feature version 6, each node applies its own edits.
-        let mark = cluster.declarations.as_ref().map(|all| (!all.has(edit)).then_some(edit));
-        match mark {
-            Some(None) if is_known => notes.extend(differences(declared, &[name].into(), cluster)),
-            _ => {
-                let mark = mark.flatten().filter(|_| is_known).map(Change::Edited);
-                names.extend((mark.is_some() || change.is_some()).then(|| name.to_owned()));
-                changes.extend(mark.into_iter().chain(change));
-            }
+        let mark = known.map(|all| record.edit(name, declared, all));
+        if known.zip(mark).is_some_and(|(all, mark)| all.has(mark)) {
+            kept.insert(name);
+            continue;
         }
+        let own = Vec::from_iter(mark.map(Change::Edited).into_iter().chain(lacking(name)));
+        names.extend((!own.is_empty()).then(|| name.to_owned()));
+        own.into_iter().for_each(|change| add(&mut changes, change));
     }
     if changes.is_empty() {
-        return Plan::Settled(next, notes);
+        let kept = kept.into_iter().filter(|name| lacking(name).is_some()).take(NAMES_SHOWN);
+        return Plan::Settled(next, kept.map(str::to_owned).collect());
     }
     names.truncate(NAMES_SHOWN);
     match objection(&changes, cluster) {
@@ -185,22 +193,31 @@ pub(super) fn plan(
     }
 }
 
-const PASSWORD_REMOVED: &str = "security.password is no longer set, and the cluster still has that \
-                                password. Set it again. To do without it, first run CONFIG SET \
-                                requirepass \"\"";
+/// An act can have only one change of the cluster settings.
+fn add(changes: &mut Vec<Change>, change: Change) {
+    match (changes.iter_mut().find(|it| matches!(it, Change::Settings(_))), change) {
+        (Some(Change::Settings(earlier)), Change::Settings(more)) => earlier.extend(more),
+        (_, change) => changes.push(change),
+    }
+}
 
-/// A node that has asked for a choice takes a value that is given afterwards for an edit.
-fn refuse_open(declared: &Declared, record: &Record, mut next: Record, has_edits: bool) -> Plan {
-    if declared.is_protection_chosen || has_edits {
-        let close = "To close it, run CONFIG SET protected-mode yes on a node that serves, or start \
-                     this node once with \"off\"";
-        return Plan::Refuse(None, format!("{OPEN} {close}"));
-    }
-    if let Record::Known(digests) = &mut next {
-        digests.insert(PROTECTED.to_owned(), UNCHOSEN);
-    }
-    let close = "To require logins and join tokens from other machines, set it to \"on\"";
-    Plan::Refuse((next != *record).then_some(next), format!("{OPEN} {close}"))
+/// Tells the operator of an open cluster how to choose.
+fn choice(takes_on: bool, cluster: &Cluster) -> String {
+    let what = match cluster.lets_anybody_in() {
+        true => "serves other machines without a login",
+        false => "admits the nodes of other machines without a join token",
+    };
+    let close = match takes_on {
+        true => "set it to \"on\"",
+        false => {
+            "run CONFIG SET protected-mode yes on a node that serves, or on this one after a \
+                  start with \"off\""
+        }
+    };
+    format!(
+        "the cluster {what}, and no setting asks for that. To keep it so, set security.protected \
+         to \"off\". To close it, {close}"
+    )
 }
 
 /// Why a node without a record must not serve: somebody can log in whom its settings keep out. A
@@ -214,38 +231,30 @@ fn stricter(
     let names = declared.names().chain(founded.names().filter(|_| declared.has_users_file));
     let mut names = names.filter(|name| declared.digest(name) != founded.digest(name));
     let is_new = *record == Record::New;
-    let stale = names.find(|name| match (name.strip_prefix(USER), declared.change(name)) {
-        (Some(Account::DEFAULT_NAME), Some(change)) if is_new => {
-            let after = cluster.after(&[change]).unwrap_or_default();
-            cluster.lets_anybody_in() && after.users.acting(User::ANONYMOUS).is_err()
-        }
-        (_, None) => false,
-        _ if is_new => false,
-        (Some(user), Some(change)) => cluster.user(user).is_some() && !cluster.has(&change),
-        (None, Some(_)) => {
-            *name == PASSWORD
-                && cluster.user(Account::DEFAULT_NAME).is_some_and(Account::has_passwords)
-                && !cluster.has_password(declared.digest(PASSWORD))
-        }
-    })?;
+    let stale =
+        names.find(|name| match (name.strip_prefix(USER), declared.change(name, ABSENT)) {
+            (Some(Account::DEFAULT_NAME), Some(change)) if is_new => {
+                let after = cluster.after(&[change]).unwrap_or_default();
+                cluster.lets_anybody_in() && after.users.acting(User::ANONYMOUS).is_err()
+            }
+            (_, None) => false,
+            _ if is_new => false,
+            (Some(user), Some(change)) => cluster.user(user).is_some() && !cluster.has(&change),
+            (None, Some(_)) => {
+                *name == PASSWORD
+                    && cluster.user(Account::DEFAULT_NAME).is_some_and(Account::has_passwords)
+                    && !cluster.has_password(declared.digest(PASSWORD))
+            }
+        })?;
     let (key, command) = match stale.strip_prefix(USER) {
         Some(_) => ("security.users_file", "ACL SETUSER or ACL DELUSER"),
         None => (PASSWORD, "CONFIG SET requirepass"),
     };
     Some(format!(
-        "the cluster has another {stale} than the settings, and this node does not know which is \
-         newer. If the cluster is right, correct {key}. Otherwise run {command} on a node that \
+        "{stale} differs between the settings and the cluster, and this node does not know which \
+         is newer. If the cluster is right, correct {key}. Otherwise run {command} on a node that \
          serves, or start this node once without {key}"
     ))
-}
-
-/// Says where the cluster keeps another value.
-fn differences(declared: &Declared, names: &BTreeSet<&str>, cluster: &Cluster) -> Vec<String> {
-    let differs = |name: &&&str| declared.change(name).is_some_and(|it| !cluster.has(&it));
-    let note = |name| {
-        format!("the cluster keeps its {name}, which differs from the settings of this node")
-    };
-    names.iter().filter(differs).take(NAMES_SHOWN).map(note).collect()
 }
 
 /// Why the changes must not be proposed.
@@ -263,18 +272,4 @@ fn objection(changes: &[Change], cluster: &Cluster) -> Option<String> {
             })
         }
     }
-}
-
-/// The values of the record, with those lines of the users file that are edited and already in
-/// force. `None` if there is no such line.
-pub(super) fn loaded(on_disk: &Declared, record: &Record, cluster: &Cluster) -> Option<Declared> {
-    let (mut declared, mut has_news) = (on_disk.clone(), false);
-    for name in differing(on_disk, record) {
-        if name.starts_with(USER) && on_disk.change(name).is_some_and(|it| cluster.has(&it)) {
-            has_news = true;
-        } else {
-            declared.kept.insert(name.to_owned(), record.digest(name).unwrap_or(ABSENT));
-        }
-    }
-    (has_news && matches!(record, Record::Known(_))).then_some(declared)
 }

@@ -5,7 +5,7 @@ use warlock_node::access::openness::{Exposure, Port};
 use warlock_settings::Layers;
 use warlock_store::access::{Change, UsersChange};
 
-use super::plan::{Cluster, Plan, closure, loaded, plan};
+use super::plan::{Cluster, Plan, closure, plan};
 use super::{Declared, Record, protection};
 
 const ADMIN: &str = "user admin on >root ~* &* +@all\n";
@@ -37,16 +37,17 @@ fn cluster() -> Cluster {
     Cluster { declarations: Some(Arc::default()), exposure, ..Cluster::default() }
 }
 
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other change is planned")]
 fn apply(cluster: &mut Cluster, change: Change) {
     let access = Arc::make_mut(&mut cluster.access);
     match change {
         Change::Users(change) => drop(access.users.apply(change).unwrap()),
         Change::Policy { name, value } => access.policy.set(&name, value.as_bytes()).unwrap(),
         Change::Settings(it) => {
-            cluster.settings = cluster.settings.clone().changed(&it, |_| true).unwrap()
+            cluster.settings = cluster.settings.clone().changed(&it, |_| true).unwrap();
         }
         Change::Edited(edit) => {
-            assert!(Arc::make_mut(cluster.declarations.as_mut().unwrap()).add(edit))
+            assert!(Arc::make_mut(cluster.declarations.as_mut().unwrap()).add(edit));
         }
         other => panic!("{other:?}"),
     }
@@ -86,7 +87,7 @@ fn start(declared: &Declared, record: &mut Record, cluster: &mut Cluster) -> Res
 
 /// A cluster that has these values, and the record of its nodes.
 fn settled(declared: &Declared) -> (Cluster, Record) {
-    let (mut cluster, mut record) = (cluster(), Record::of(&declare(&[OFF])));
+    let (mut cluster, mut record) = (cluster(), Record::of(&declare(&[OFF]), 0));
     start(declared, &mut record, &mut cluster).unwrap();
     (cluster, record)
 }
@@ -197,23 +198,33 @@ fn without_a_record_nothing_is_opened_and_stricter_settings_are_refused() {
 }
 
 #[test]
-fn a_line_that_was_loaded_is_not_applied_again() {
-    let (mut cluster, mut record) = settled(&users("user a on >a"));
-    let edited = users("user a on >loaded\nuser b on >b");
-    assert_eq!(loaded(&edited, &record, &cluster), None);
-    live(&mut cluster, "a", "resetpass >loaded");
-    start(&loaded(&edited, &record, &cluster).unwrap(), &mut record, &mut cluster).unwrap();
-    assert!(!accepts(&cluster, "b", "b"));
-    live(&mut cluster, "a", "resetpass >live");
-    start(&edited, &mut record, &mut cluster).unwrap();
-    assert!(accepts(&cluster, "a", "live") && accepts(&cluster, "b", "b"));
+fn a_returning_node_repeats_no_edit_that_was_taken_back() {
+    let (mut cluster, mut first) = settled(&declare(&[ON]));
+    let mut absent = first.clone();
+    for choice in [OFF, ON] {
+        start(&declare(&[choice]), &mut first, &mut cluster).unwrap();
+    }
+    start(&declare(&[OFF]), &mut absent, &mut cluster).unwrap();
+    assert!(cluster.access.policy.is_protected);
+    start(&declare(&[OFF]), &mut first, &mut cluster).unwrap();
+    assert!(!cluster.access.policy.is_protected);
+}
+
+#[test]
+fn writing_the_default_is_an_edit() {
+    let (mut cluster, mut record) = settled(&declare(&[]));
+    apply(&mut cluster, protection(false));
+    for (given, is_protected) in [(&[][..], false), (&[ON], true)] {
+        start(&declare(given), &mut record, &mut cluster).unwrap();
+        assert_eq!(cluster.access.policy.is_protected, is_protected);
+    }
 }
 
 #[test]
 fn a_record_is_read_back_and_has_no_password() {
     let directory = tempfile::tempdir().unwrap();
     assert_eq!(Record::load(directory.path()), Record::Unknown);
-    for record in [Record::New, Record::of(&users("user a on >horse-battery"))] {
+    for record in [Record::New, Record::of(&users("user a on >horse-battery"), 7)] {
         record.store(directory.path()).unwrap();
         assert_eq!(Record::load(directory.path()), record);
         assert!(!format!("{record:?}").contains("horse"));

@@ -83,6 +83,11 @@ impl Account {
         self
     }
 
+    /// Whether it has the same passwords and rights. `sanitize-payload` has no effect.
+    pub(super) fn has_rights_of(self, other: &Self) -> bool {
+        Self { sanitizes_payload: other.sanitizes_payload, ..self }.line() == other.line()
+    }
+
     fn apply(&mut self, rule: Rule<'_>) -> Result<(), Fault> {
         match rule {
             Rule::Enabled(is_enabled) => self.is_enabled = is_enabled,

@@ -5,8 +5,9 @@ mod names;
 use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
+use warlock_store::Feature;
 use warlock_store::access::{
-    Access, Account, CATEGORIES, Change, Selector, UsersChange, without_secrets,
+    Access, Account, Act, CATEGORIES, Change, REVOKED, Selector, UsersChange, without_secrets,
 };
 use warlock_store::limits::{USERS_LENGTH, USERS_MAX};
 use warlock_store::{CommandError, CommandSpec, Reader, acl_categories, authorize, authorize_etcd};
@@ -77,6 +78,9 @@ fn delete_users(call: &mut Call<'_>) -> Outcome {
     if call.args.rest().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
+    if call.args.rest().any(|name| name == REVOKED.as_bytes()) {
+        return Err(format!("ERR '{REVOKED}' cannot be removed: those would log in again").into());
+    }
     let length: usize = call.args.rest().map(<[u8]>::len).sum();
     if call.args.len() > USERS_MAX || length > USERS_LENGTH {
         return Err("ERR no cluster has so many users: delete fewer at once".into());
@@ -92,7 +96,17 @@ fn load(call: &mut Call<'_>) -> Outcome {
     let secrets = call.node.shared.secrets().map_err(|_| NO_FILE)?;
     let bytes = secrets.users_file().map_err(refused)?.ok_or(NO_FILE)?;
     let change = parse_users_file(&bytes, Some(&call.node.shared.store)).map_err(refused)?;
-    call.act("ACL LOAD".to_owned(), vec![change])
+    let marks = edits_in(&change, false, call);
+    call.act("ACL LOAD".to_owned(), [vec![change], marks].concat())
+}
+
+/// The marks for the lines of the users file that this node has not declared yet (A17).
+fn edits_in(users: &Change, is_saved: bool, call: &Call<'_>) -> Vec<Change> {
+    let shared = call.node.shared;
+    let known = shared.store.security().declarations();
+    let edits = shared.secrets().map(|it| it.note_users(users, &known, is_saved));
+    let edits = edits.ok().filter(|_| shared.store.has(Feature::Declarations));
+    edits.into_iter().flatten().map(Change::Edited).collect()
 }
 
 fn save(call: &mut Call<'_>) -> Outcome {
@@ -104,8 +118,13 @@ fn save(call: &mut Call<'_>) -> Outcome {
     if call.node.applied() == 0 {
         return Err(LOADING.into());
     }
-    let saved = secrets.save_users_file(&access(call)?.users.to_file());
-    saved.map_err(|why| format!("ERR security.users_file: {why}"))?;
+    let content = access(call)?.users.to_file();
+    secrets.save_users_file(&content).map_err(|why| format!("ERR security.users_file: {why}"))?;
+    let users = parse_users_file(&content, Some(&call.node.shared.store));
+    let marks = users.map(|it| edits_in(&it, true, call)).unwrap_or_default();
+    if !marks.is_empty() {
+        call.node.shared.propose(Act::of_node("", marks));
+    }
     call.ok()
 }
 

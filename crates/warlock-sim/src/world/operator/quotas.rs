@@ -23,7 +23,7 @@ impl World {
             process.shared.propose(Act::of_node("", vec![Change::Quota { prefix, max_bytes }]));
         }
         // Edits of settings are rare acts too. The digests compare their history.
-        let edit = Edit { setting: 1, from: small, to: used % 3 };
+        let edit = Edit { setting: 1, value: used % 3, after: small % 7 };
         process.shared.propose(Act::of_node("", vec![Change::Edited(edit)]));
         if self.profile.lacks_room && self.random.chance(300) {
             let limit = self.random.pick(&[used, AMPLE]);
