@@ -83,7 +83,8 @@ pub struct Write {
 /// Without root, or if the release has no such record.
 #[must_use]
 pub fn unpack(release: &Release, backends: Backends) -> (Cluster, Vec<Write>) {
-    let cluster = prepare(release, backends, "");
+    // The recorded cluster is open, and other machines reach it.
+    let cluster = prepare(release, backends, "security.protected = \"off\"\n");
     data::unpack(release, backends.archive(), cluster.directory());
     let parse = |line: &String| {
         let (command, reply) = line.split_once('\t').expect("a command and a reply");

@@ -45,6 +45,8 @@ const ELSEWHERE: &str = "No member had the address of this node, so the old node
 const PROTECTED: &str = "If the cluster of the backup was open, this one is in protected mode, as \
                          security.protected says.\n";
 
+const SAME_USERS: &str = "Users, passwords and security settings are those of the backup.\n";
+
 const STOP_OR_COPY: &str = "Both clusters would grant the same locks: stop all of its nodes first. \
                             To run a copy beside that cluster, give it its own addresses and add \
                             --copy";
@@ -104,7 +106,7 @@ pub(crate) fn restore(
     // The backup is verified before the directory is touched.
     let input = input.map_err(|error| invalid(error.into()))?;
     let (backup, reader) = verify(&input, has_redis).map_err(invalid)?;
-    let authorities = match order.is_for_init || !order.keys.is_empty() {
+    let authorities = match backup.contents.has_access {
         true => authority::authorities(input).map_err(|error| invalid(error.into()))?,
         false => Vec::new(),
     };
@@ -145,8 +147,11 @@ pub(crate) fn restore(
     }
     report += &offline::next_steps(settings, settings.node_id);
     report.extend(settings.security.is_protected.then_some(PROTECTED));
-    report.extend(backup.contents.has_access.then(|| way_in(settings, key)));
-    Ok(report)
+    Ok(match (backup.contents.has_access, authorities.is_empty()) {
+        (true, false) => report + SAME_USERS + &way_in(settings, key) + offline::NEW_TOKENS,
+        (true, true) => report + SAME_USERS + offline::NEW_TOKENS,
+        (false, _) => report,
+    })
 }
 
 /// Makes the directory that of a new cluster.
@@ -201,15 +206,13 @@ fn summary(settings: &Settings, backup: &Backup) -> String {
     )
 }
 
-/// Tells the operator how to reach a cluster that was restored with its users.
+/// Tells the operator how to reach a cluster that was restored with its CA.
 fn way_in(settings: &Settings, key: Option<&KeyFile>) -> String {
     format!(
-        "Users, passwords and security settings are those of the backup.\n{}Connect with \
-         WARLOCK_PASSWORD and\n  warlock-admin --addr rediss://USER@{} --tls-ca {}\n{}",
+        "{}Connect with WARLOCK_PASSWORD and\n  warlock-admin --addr rediss://USER@{} --tls-ca {}\n",
         about_authority(settings, key),
         settings.client.advertise,
         settings.data_dir.join(CA_FILE).display(),
-        offline::NEW_TOKENS
     )
 }
 
@@ -221,7 +224,7 @@ fn about_authority(settings: &Settings, key: Option<&KeyFile>) -> String {
             path.display()
         ),
         None => format!(
-            "If the cluster had a built-in CA, the node makes a NEW one when it starts. Give {} to \
+            "The node makes a NEW certificate authority when it starts. Give {} to \
              all TLS clients, and issue their certificates again.\n",
             settings.data_dir.join(CA_FILE).display()
         ),

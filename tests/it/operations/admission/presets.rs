@@ -19,7 +19,7 @@ fn logged_in(node: &Node) -> Client {
 }
 
 #[test]
-fn founders_agree_on_them_and_a_restart_changes_neither() {
+fn founders_agree_on_them_and_a_restart_undoes_no_live_change() {
     let mut cluster = Cluster::builder().prepare();
     cluster.node_mut(1).start_with(&FLAGS);
     cluster.node_mut(2).start_with(&FLAGS);
@@ -33,30 +33,22 @@ fn founders_agree_on_them_and_a_restart_changes_neither() {
         assert!(!node.log_text().contains(FLAGS[1]));
     }
 
+    logged_in(cluster.node(1)).ok(&["CONFIG", "SET", "maxmemory-policy", "noeviction"]);
     cluster.node_mut(3).kill();
-    cluster.node_mut(3).start_with(&["--requirepass", "other", "--maxmemory-policy=noeviction"]);
-    cluster.node(3).await_log("the cluster has another password");
-    cluster.node(3).await_log("run CONFIG SET maxmemory-policy noeviction");
-    logged_in(cluster.node(3));
+    cluster.node_mut(3).start_with(&FLAGS);
+    let settings = call(&mut logged_in(cluster.node(3)), &["CONFIG", "GET", "maxmemory-policy"]);
+    assert!(settings.contains("noeviction"), "{settings}");
 }
 
 #[test]
-fn an_open_cluster_gets_the_password_only_from_its_master() {
+fn a_follower_with_a_first_password_is_closed_until_the_cluster_has_it() {
     let mut cluster = Cluster::start();
-    let follower = cluster.follower();
-    cluster.node_mut(follower).kill();
-    cluster.node_mut(follower).start_with(&FLAGS[..2]);
-    cluster.node(follower).await_log("started");
-    warlock_tests::eventually("the follower is closed", || {
-        let mut client = cluster.node(follower).try_connect().map_err(|it| it.to_string())?;
-        let reply = text(&client.call(&["GET", "k"]).map_err(|it| it.to_string())?);
-        if reply.contains("until its cluster has a password") { Ok(()) } else { Err(reply) }
-    });
-    for id in cluster.others(follower) {
-        cluster.node_mut(id).kill();
-        cluster.node_mut(id).start_with(&FLAGS[..2]);
-    }
-    for node in &cluster.nodes {
-        logged_in(node);
-    }
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.node_mut(1).start_with(&FLAGS[..2]);
+    cluster.node(1).await_log("recovered from disk");
+    let reply = call(&mut cluster.node(1).connect(), &["GET", "k"]);
+    assert!(reply.contains("until its cluster has the security settings"), "{reply}");
+    cluster.node_mut(2).start();
+    logged_in(cluster.node(1));
+    logged_in(cluster.node(2));
 }

@@ -91,7 +91,7 @@ impl Pollers {
         let ((sender, updates), (question, asked)) =
             (mpsc::channel(16), watch::channel(Question::default()));
         let mut tasks = JoinSet::new();
-        tasks.spawn(poll_locks(client.clone(), asked, sender.clone()));
+        tasks.spawn(poll_locks(client.clone().with_discovery(true), asked, sender.clone()));
         let addresses = BTreeSet::new();
         let mut pollers =
             Self { client: client.clone(), tasks, addresses, sender, updates, question };

@@ -131,9 +131,7 @@ fn hidden(
     spool: &mut Spool<'_>,
     output: &mut Output<'_>,
 ) -> io::Result<()> {
-    let exported = &mut output.exported;
-    exported.has_access |=
-        table == PARTS && item.key() == ACCESS && !output.options.is_functions_only;
+    let (exported, has_keys) = (&mut output.exported, !output.options.is_functions_only);
     match (table, records::record(table, item), content) {
         (PARTS, Some(LIBRARIES), Content::Small(value)) => {
             let mut sources = packed::elements(value).skip(1).step_by(2);
@@ -142,9 +140,11 @@ fn hidden(
         (PARTS, Some(LIBRARIES), Content::Large(runs)) => {
             return runs[0].each(spool, |element| output.library(field(element)?.1));
         }
-        (PARTS, _, Content::Small(value)) if item.key() == ACCESS => exported.note_access(value),
+        (PARTS, _, Content::Small(value)) if item.key() == ACCESS => {
+            exported.note_access(value, has_keys)
+        }
         (PARTS, _, Content::Large(runs)) if item.key() == ACCESS => {
-            exported.note_access(&whole(&runs[0], spool)?);
+            exported.note_access(&whole(&runs[0], spool)?, has_keys);
         }
         (PARTS, _, Content::Small(value)) if item.key() == DECLARATIONS => {
             exported.note_declarations(value);

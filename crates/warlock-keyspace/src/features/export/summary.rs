@@ -30,7 +30,7 @@ pub struct Exported {
     pub(super) etcd_keys: u64,
     pub(super) field_deadlines: u64,
     pub(super) module_states: u64,
-    pub(super) has_access: bool,
+    pub(super) has_users: bool,
     /// As `name value`.
     settings: Vec<String>,
 }
@@ -60,8 +60,10 @@ impl Exported {
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
     }
 
-    pub(super) fn note_access(&mut self, stored: &[u8]) {
+    /// Only an export that `has_keys` leaves the users out.
+    pub(super) fn note_access(&mut self, stored: &[u8], has_keys: bool) {
         let access: Access = wincode::deserialize_exact(stored).unwrap_or_default();
+        self.has_users = has_keys && access.has_users();
         self.authorities = access.trust.authorities().map(|it| it.fingerprint).collect();
     }
 
@@ -98,7 +100,7 @@ impl Exported {
             let text = format!("{count} {noun}{}: {advice}", if count == 1 { "" } else { "s" });
             Loss { kind, count, text }
         });
-        let (users, settings) = (u64::from(self.has_access), self.settings.len() as u64);
+        let (users, settings) = (u64::from(self.has_users), self.settings.len() as u64);
         let padded = format!(
             "support for Redis 8.8 and Valkey 9.1, which ABORT when they read a value of the \
              streams {}. For those servers, use warlock-admin export with --for redis-8.8 or \
