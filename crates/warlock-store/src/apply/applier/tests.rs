@@ -60,13 +60,12 @@ fn what_was_on_its_way_finds_a_limit() {
     };
     let replies = (0..100).map(|key| apply(&mut applier, &format!("SETRANGE k{key} 10000000 x")));
     let refused = replies.filter(|reply| reply.starts_with("-OOM ")).count();
-    let stored = 100 - refused as u64;
-    assert!((6..=8).contains(&stored), "{stored} of 10 MB for a limit of 4 MB");
-    assert_eq!(apply(&mut applier, "SET k1 x IFEQ y"), "$-1\r\n", "who renews a lock");
-    assert_eq!(apply(&mut applier, "DEL k1 k2"), ":2\r\n");
+    assert_eq!(refused, 99, "only the first write finds room");
+    assert_eq!(apply(&mut applier, "SET k0 x IFEQ y"), "$-1\r\n", "who renews a lock");
+    assert_eq!(apply(&mut applier, "DEL k0 k1"), ":1\r\n");
     assert_eq!(apply(&mut applier, "SET new x"), "+OK\r\n");
     applier.end_batch();
-    assert_eq!(reader.keys(0), stored - 1);
+    assert_eq!(reader.keys(0), 1);
 }
 
 #[test]
