@@ -301,7 +301,9 @@ fn a_released_backup_is_restored_onto_each_back_end() {
     let pairs =
         [("memory", "disk"), ("ordered", "memory"), ("disk", "ordered"), ("redis", "redis")];
     for (release, (from, to)) in releases().iter().flat_map(|it| pairs.map(|pair| (it, pair))) {
-        let mut cluster = data::cluster(release, to).nodes(1).prepare();
+        // Otherwise the restore of an open state would protect it.
+        let builder = data::cluster(release, to).set("security.protected", "\"off\"");
+        let mut cluster = builder.nodes(1).prepare();
         let backup = data::unpack(release, from, &cluster.directory().join("released"));
         let mut restore = Command::new(warlockd());
         restore.arg("restore").arg(backup).args(["--copy", "--config"]);

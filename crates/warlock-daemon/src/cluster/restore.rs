@@ -209,7 +209,8 @@ fn summary(settings: &Settings, backup: &Backup) -> String {
 /// Tells the operator how to reach a cluster that was restored with its CA.
 fn way_in(settings: &Settings, key: Option<&KeyFile>) -> String {
     format!(
-        "{}Connect with WARLOCK_PASSWORD and\n  warlock-admin --addr rediss://USER@{} --tls-ca {}\n",
+        "{}Connect with WARLOCK_PASSWORD and\n  warlock-admin --addr rediss://USER@{} \
+         --tls-ca {}\n",
         about_authority(settings, key),
         settings.client.advertise,
         settings.data_dir.join(CA_FILE).display(),

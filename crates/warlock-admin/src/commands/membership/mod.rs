@@ -20,9 +20,9 @@ use crate::machine::{Machine, root_user};
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-const ROTATE: &str = "a node that was down at its removal still has the cluster's secret and the key \
-                      of its CA. Unless you erase its disk, run `warlock-admin secure rotate` and \
-                      `warlock-admin cert rotate-ca`";
+const ROTATE: &str = "a node that was down at its removal still has the cluster's secret and the \
+                      key of its CA. Unless you erase its disk, run `warlock-admin secure rotate` \
+                      and `warlock-admin cert rotate-ca`";
 
 /// One membership change, from the confirmation to the result.
 pub(super) struct Change<'a> {

@@ -141,7 +141,7 @@ fn hidden(
             return runs[0].each(spool, |element| output.library(field(element)?.1));
         }
         (PARTS, _, Content::Small(value)) if item.key() == ACCESS => {
-            exported.note_access(value, has_keys)
+            exported.note_access(value, has_keys);
         }
         (PARTS, _, Content::Large(runs)) if item.key() == ACCESS => {
             exported.note_access(&whole(&runs[0], spool)?, has_keys);
