@@ -276,6 +276,8 @@ impl Source {
                 last_id = Some(entry.id);
             }
             if is_last {
+                // Updates that were stored during a compaction precede its merged entry.
+                size.updates = bytes - size.merged;
                 return Ok(Contents { updates, last_id, size, _memory: memory });
             }
         }
@@ -291,10 +293,16 @@ impl Source {
         let grant = caller.write(acquire.number(2 * MERGE_TIME_MAX.as_millis())).await?;
         let Some(token) = grant.as_integer() else { return Ok(()) };
         // After a failure the lock stays until it expires, which paces the next attempts.
-        if let Some((merged, next)) = self.merge_if_due(is_urgent).await? {
+        for is_urgent in [is_urgent, false] {
+            let Some((merged, next)) = self.merge_if_due(is_urgent).await? else { break };
+            let is_large = merged.len() > DOCUMENT_BYTES_MAX / 2;
             let add = Command::new("LOCK.GUARD").arg(&lock).number(token).arg("XADD").arg(key);
             let add = add.args(["NOMKSTREAM", "MINID", &next, "*"]).arg(MERGED).arg(merged);
             caller.write(add).await?;
+            // No socket counts the updates that came meanwhile. They may have filled a large one.
+            if !is_large {
+                break;
+            }
         }
         caller.write(Command::new("LOCK.RELEASE").arg(&lock).number(token)).await.map(drop)
     }
