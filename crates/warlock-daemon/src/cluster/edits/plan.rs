@@ -112,7 +112,8 @@ impl Cluster {
 pub(super) fn closure(declared: &Declared, record: &Record, exposure: &Exposure) -> Option<bool> {
     let differing = differing(declared, record);
     let is_total = differing.iter().any(|name| *name != PROTECTED);
-    (is_total || !differing.is_empty() && !exposure.remote.is_empty()).then_some(is_total)
+    let may_protect = declared.is_protected() && !differing.is_empty();
+    (is_total || may_protect && !exposure.remote.is_empty()).then_some(is_total)
 }
 
 /// The settings whose values the record does not have.

@@ -173,6 +173,8 @@ fn a_cluster_stays_open_if_that_was_chosen_or_while_nobody_reaches_it() {
     assert!(!local.access.policy.is_protected);
     assert_eq!(closure(&default, &record, &cluster().exposure), Some(false));
     assert!(start(&default, &mut record, &mut cluster()).is_err());
+    let open = declare(&[("security.protected", "off")]);
+    assert_eq!(closure(&open, &Record::New, &cluster().exposure), None);
 }
 
 #[test]
