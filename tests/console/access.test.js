@@ -161,6 +161,7 @@ test('a user who has logged in sees the cluster without a master', async () => {
   [master, other].forEach((it) => cluster.signal(it, 'SIGKILL'));
   await sees(page, '2 of 3 voters are needed');
   await press(page, 'Log out');
+  await sees(page, 'The logout has failed');
   await logIn(page, 'root', 'root-password');
   await sees(page, '2 of 3 voters are needed');
 });

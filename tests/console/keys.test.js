@@ -89,6 +89,90 @@ for (const backend of size(['disk', 'redis'], ['memory', 'ordered', 'disk', 'red
   });
 }
 
+for (const backend of ['memory', 'redis']) {
+  test(`no action changes what a second writer has written, on ${backend}`, async (t) => {
+    const cluster = await Cluster.start('--nodes', 1, '--backend.kind', backend);
+    t.after(() => cluster.stop());
+    const page = await open(browser, cluster.gateway(1), 'keys');
+    const elements = Array.from({ length: 300 }, (_, place) => `e${place}`).join(' ');
+    const actions = {
+      Delete: () => confirm(page, 'Delete'),
+      Expire: async () => {
+        await page.getByLabel('Delete the key after').fill('never');
+        await confirm(page, 'Set the TTL');
+      },
+      Remove: () => confirm(page, 'Remove'),
+    };
+    // Each change keeps the length, and some are beyond the first page.
+    const cases = [
+      ['Delete', 'HSET c status failed owner a', 'HSET c status paid owner b'],
+      ['Delete', `RPUSH c ${elements}`, 'LSET c 299 other'],
+      ['Delete', 'SADD c a b', 'SREM c a', 'SADD c x'],
+      ['Delete', 'ZADD c 1 a', 'ZADD c 2 a'],
+      ['Delete', 'XADD c 1-1 f v', 'XADD c MAXLEN 1 2-1 f v'],
+      ['Delete', 'SETRANGE c 3000000 x', 'SETRANGE c 2000000 y'],
+      ['Expire', 'SET c A PX 600000', 'SET c B PX 600000'],
+      ['Expire', 'SET c 1 PX 600000', 'SET c 1 PX 700000'],
+      ['Remove', 'RPUSH c x y', 'LPUSH c w'],
+    ];
+    for (const [action, write, ...changes] of cases) {
+      await visit(page, 'keys');
+      for (const line of ['DEL c', write]) await cluster.ask(line);
+      await visit(page, 'keys/c');
+      const pinned = page.waitForResponse((it) => it.request().postData()?.includes('EVAL'));
+      await press(page, action);
+      await pinned;
+      for (const change of changes) await cluster.ask(change);
+      const state = () => Promise.all(['DUMP c', 'PEXPIRETIME c'].map((it) => cluster.ask(it)));
+      const before = await state();
+      await actions[action]();
+      await sees(page, 'Refused: it has changed');
+      await confirm(page, 'Close');
+      assert.deepEqual(await state(), before, write);
+    }
+    assert.deepEqual(page.faults, []);
+    await page.context().close();
+  });
+}
+
+test('an action changes only what its dialog names, and pages show what is there', async (t) => {
+  const cluster = await Cluster.start('--nodes', 1);
+  t.after(() => cluster.stop());
+  const page = await open(browser, cluster.gateway(1), 'keys');
+  await sees(page, 'No keys');
+  await cluster.ask('HSETEX f EX 600 FIELDS 1 tok old');
+  await sees(page, 'The scan is complete: 1 key');
+  await visit(page, 'keys/f');
+  await page.getByRole('columnheader', { name: 'TTL' }).waitFor();
+  await edit(page, 'Edit tok', 'new');
+  await confirm(page, 'Save');
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  assert.equal(await cluster.ask('HGET f tok'), 'new');
+  assert.ok((await cluster.ask('HTTL f FIELDS 1 tok'))[0] > 0);
+  for (const time of ['', '1h30', '3 600']) {
+    await press(page, 'Expire');
+    await page.getByLabel('Delete the key after').fill(time);
+    await confirm(page, 'Set the TTL');
+    await sees(page, 'Write a time');
+    await confirm(page, 'Cancel');
+  }
+  await cluster.send(['SET', 'text', `.${'\u0417'.repeat(200_000)}`]);
+  await visit(page, 'keys/text');
+  await sees(page, '.\u0417\u0417');
+  await press(page, 'Delete');
+  await confirm(page, 'Delete');
+  await sees(page, 'No such key');
+  await cluster.ask('RPUSH q:jobs a b');
+  await cluster.ask('WARLOCK QUOTA SET q: 1');
+  await eventually(() => assert.rejects(cluster.ask('RPUSH q:jobs c')));
+  await visit(page, 'keys/q:jobs');
+  await press(page, 'Remove 1');
+  await confirm(page, 'Remove');
+  await eventually(async () => assert.notEqual(await cluster.ask('LINDEX q:jobs 1'), 'b'));
+  assert.deepEqual(page.faults, []);
+  await page.context().close();
+});
+
 test('other databases, patterns, and the way back in a list', async (t) => {
   const cluster = await Cluster.start('--nodes', 1);
   t.after(() => cluster.stop());

@@ -6,7 +6,17 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Cluster, confirm, eventually, launch, open, press, sees, visit } from './harness.js';
+import {
+  Cluster,
+  confirm,
+  eventually,
+  launch,
+  logIn,
+  open,
+  press,
+  sees,
+  visit,
+} from './harness.js';
 
 const VIEWS = ['cluster', 'locks', 'sessions', 'keys', 'live', 'speed', 'access', 'usage'];
 
@@ -155,7 +165,7 @@ test('markup and escapes of users stay text on every page', async () => {
   page.faults.pop();
 });
 
-test('a user with a prefix is that of warlock-admin user add', async () => {
+test('a user with a prefix is that of warlock-admin user add, and sees Live', async () => {
   await visit(page, 'access');
   await press(page, 'Add a user');
   await page.getByLabel('Name').fill('by-form');
@@ -169,6 +179,7 @@ test('a user with a prefix is that of warlock-admin user add', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'warlock-user-'));
   cluster.admin(1, 'user', 'add', 'by-tool', '--prefix', 'a[1]:', '--out', join(folder, 'login'));
   rmSync(folder, { recursive: true });
+  await cluster.ask('ACL SETUSER by-tool +warlock|watch');
   const users = cluster.admin(1, 'exec', 'ACL', 'LIST').split('\n');
   // The order of the rules for keys and channels has no effect.
   const [byForm, byTool] = ['by-form', 'by-tool'].map((name) => {
@@ -179,6 +190,17 @@ test('a user with a prefix is that of warlock-admin user add', async () => {
     return parts.map((it) => [it.match(/[~&]\S+/g).sort(), it.replace(/[~&]\S+ /g, '')]);
   });
   assert.deepEqual(byForm, byTool);
+  const own = await open(browser, cluster.gateway(1), '');
+  await press(own, 'Log in');
+  await logIn(own, 'by-form', 'word');
+  await own.getByRole('heading', { name: 'Keys' }).first().waitFor();
+  await visit(own, 'live?q=a[1]:');
+  await sees(own, /^Watching$/);
+  await cluster.ask('MSET xa[1]:other 1 a[1]:own 1');
+  await sees(own, 'a[1]:own');
+  assert.doesNotMatch(await own.content(), /:other/);
+  await own.context().close();
+  await cluster.ask('DEL xa[1]:other a[1]:own');
   await cluster.ask('ACL DELUSER by-form by-tool');
 });
 
@@ -217,6 +239,12 @@ test('usage has the connections of a user on all nodes, and its name as text', a
   await visit(page, 'usage');
   const row = page.getByRole('row').filter({ hasText: /^a<b>team/ });
   await row.getByRole('cell', { name: '3', exact: true }).waitFor();
+  await cluster.ask('ACL SETUSER a<b>team ~*');
+  const token = await cluster.ask('LOCK.ACQUIRE used holder PX 600000');
+  await cluster.ask('LOCK.ACQUIRE used me PX 1 QUEUE 600000', { login: 'a<b>team:secret' });
+  await row.locator('[data-title="Waits"]').getByText('1').waitFor();
+  assert.equal(await row.locator('[data-title="Locks"]').innerText(), '0');
+  await cluster.ask(`LOCK.RELEASE used ${token}`);
 });
 
 test('a client is killed', async () => {

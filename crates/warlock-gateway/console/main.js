@@ -1,6 +1,6 @@
 // Starts the console, and shows the page that the address names.
 
-import { connection } from './lib/api.js';
+import { Problem, connection } from './lib/api.js';
 import { plain } from './lib/bytes.js';
 import { h } from './lib/dom.js';
 import { empty, heading } from './lib/parts.js';
@@ -16,7 +16,7 @@ import { locksPage } from './pages/locks.js';
 import { sessionsPage } from './pages/sessions.js';
 import { speedPage } from './pages/speed.js';
 import { usagePage } from './pages/usage.js';
-import { createShell } from './shell.js';
+import { cluster, createShell } from './shell.js';
 
 /** @typedef {(page: import('./lib/view.js').Page) => HTMLElement[]} Render */
 
@@ -89,6 +89,11 @@ function restart() {
   isLoggingIn = false;
   shell.start();
   showPage();
+  // Most users may not see the cluster, and have not asked for it.
+  cluster.known.then(() => {
+    const isDenied = cluster.error instanceof Problem && cluster.error.status === 403;
+    if (isDenied && !parseAddress(location.hash).page) location.replace('#/keys');
+  });
 }
 
 connection.onLoginNeeded = () => showLogin(false);

@@ -66,7 +66,10 @@ export function verdict(overview) {
 function noteConsoles({ status, reports }) {
   for (const node of status.nodes) {
     const [, ip, port] = /^(.*):(\d+)$/.exec(reports[node.id]?.gateway ?? '') ?? [];
-    const host = ip === '0.0.0.0' || ip === '[::]' ? node.addr.replace(/:\d+$/, '') : ip;
+    const announced = node.addr?.replace(/:\d+$/, '') ?? '';
+    // A certificate is for the name of a node, if it has one.
+    const isName = /^[^[]*[a-z]/i.test(announced);
+    const host = isName || ip === '0.0.0.0' || ip === '[::]' ? announced : ip;
     if (port && /^[\w.:[\]-]+$/.test(host)) cluster.consoles.set(node.id, `//${host}:${port}/ui/`);
   }
 }
@@ -121,6 +124,14 @@ function banner() {
   }
   return null;
 }
+
+const failedLogout = () =>
+  notice(
+    'bad',
+    'The logout has failed',
+    'This tab has forgotten the token, but the cluster still accepts it for up to 12 hours. ' +
+      'Keep the tab open: it tries again until the node and a master answer.',
+  );
 
 function themeButton() {
   const theme = localStorage.getItem(THEME) ?? 'auto';
@@ -179,7 +190,7 @@ export function createShell(pages, { logIn, loggedOut }) {
       ),
       h('div.account', null, themeButton(), isRunning && [user && name(user), account]),
     ]);
-    update(alarm, isRunning && banner());
+    update(alarm, [connection.unrevoked.size > 0 && failedLogout(), isRunning && banner()]);
   };
   setInterval(draw, 500);
   addEventListener('storage', draw);

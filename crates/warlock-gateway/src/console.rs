@@ -26,7 +26,8 @@ const FILES: &[(&str, &str)] = files![
     "lib/parts.js" "lib/view.js"
     "pages/access.js" "pages/changes.js" "pages/clients.js" "pages/cluster.js" "pages/edits.js"
     "pages/key.js" "pages/keys.js" "pages/live.js" "pages/lock.js" "pages/locks.js"
-    "pages/sessions.js" "pages/speed.js" "pages/topology.js" "pages/usage.js" "pages/values.js"
+    "pages/sessions.js" "pages/speed.js" "pages/topology.js" "pages/unchanged.js" "pages/usage.js"
+    "pages/values.js"
 ];
 
 /// The routes under `/ui/`.

@@ -27,6 +27,8 @@ export const connection = {
   node: '',
   /** The database of the page that is open, unless it is 0. */
   database: '',
+  /** Tokens that are still valid after a logout. */
+  unrevoked: new Set(),
   /** Called when the gateway wants a login. */
   onLoginNeeded() {},
 };
@@ -36,10 +38,12 @@ export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
 /**
  * Sends one request to a route such as `v1/keys`. It is never repeated.
  * @param {string} route
- * @param {{method?: string, body?: unknown, signal?: AbortSignal, isLogin?: boolean}} [options]
+ * @param {{method?: string, body?: unknown, signal?: AbortSignal, isLogin?: boolean,
+ *   token?: string | null}} [options]
  */
-export async function request(route, { method = 'GET', body, signal, isLogin = false } = {}) {
-  const token = isLogin ? null : sessionStorage.getItem(TOKEN);
+export async function request(route, options = {}) {
+  const { method = 'GET', body, signal, isLogin = false } = options;
+  const { token = isLogin ? null : sessionStorage.getItem(TOKEN) } = options;
   /** @type {Record<string, string>} */
   const headers = { 'X-Requested-With': 'console' };
   if (token) headers.Authorization = `Bearer ${token}`;
@@ -138,8 +142,19 @@ export async function logIn(user, password) {
   denied.clear();
 }
 
+/** Forgets the token, and has the cluster end it. That is repeated until it succeeds. */
 export async function logOut() {
-  await request('v1/login', { method: 'DELETE' }).catch(() => {});
+  const token = sessionStorage.getItem(TOKEN);
+  const revoke = async () => {
+    const isOver = await request('v1/login', { method: 'DELETE', token }).then(
+      () => true,
+      (error) => error.status === 401,
+    );
+    if (!token || isOver) return void connection.unrevoked.delete(token);
+    connection.unrevoked.add(token);
+    setTimeout(revoke, 2000);
+  };
+  await revoke();
   sessionStorage.removeItem(TOKEN);
   denied.clear();
 }

@@ -154,8 +154,11 @@ export function hexDump(bytes, offset) {
 
 /**
  * The glob pattern for a filter: the filter itself if it has `*` or `?`, and else a pattern for
- * names that contain it.
+ * names that have it after `start`.
  * @param {string} filter
+ * @param {string} [start]
  */
-export const patternOf = (filter) =>
-  /[*?]/.test(filter) ? filter : `*${filter.replace(/[[\]\\]/g, '\\$&')}*`.replace('**', '*');
+export const patternOf = (filter, start = '*') =>
+  /[*?]/.test(filter)
+    ? filter
+    : `${start}${filter.replace(/[[\]\\]/g, '\\$&')}*`.replace('**', '*');

@@ -61,5 +61,7 @@ export function parseDuration(text) {
   const part = /(\d+(?:\.\d+)?)\s*(ms|min|[smhd]|)\s*/gy;
   const parts = [...text.trim().toLowerCase().matchAll(part)];
   if (parts.map((it) => it[0]).join('').length < text.trim().length) return null;
+  // In `1h30` and `3 600`, nobody means seconds by the number without a unit.
+  if (parts.length > 1 && parts.some((it) => it[2] === '')) return null;
   return Math.round(parts.reduce((sum, it) => sum + Number(it[1]) * units[it[2]], 0)) || null;
 }

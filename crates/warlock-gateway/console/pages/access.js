@@ -119,6 +119,9 @@ async function loadUsers() {
 
 /** @typedef {Awaited<ReturnType<typeof loadUsers>>[0]} User */
 
+/** @param {string} rules */
+const allOf = (rules) => h('bdi.name', null, shown(rules));
+
 /** @param {User[]} all */
 function users(all) {
   return card(
@@ -134,7 +137,7 @@ function users(all) {
             h('strong', null, name(it.user)),
             it.isOn ? badge('good', 'on') : badge('plain', 'off'),
             it.login,
-            name(it.rules),
+            allOf(it.rules),
             [
               button('Dry run', () => dryRun(it), { label: `Dry run: ${plain(it.user)}` }),
               button('Edit', () => edit(it), { label: `Edit: ${plain(it.user)}` }),
@@ -154,18 +157,21 @@ const wordsOf = (line) =>
 const PREFIX_FIELD = {
   name: 'prefix',
   label: 'Key prefix',
-  hint: 'Such as app: for an application. It gives the rights of warlock-admin user add.',
+  hint: 'Such as app: for an application. It gives the rights of warlock-admin user add, and Live.',
   isOptional: true,
 };
 
-/** The rules of `warlock-admin user add --prefix`. A test compares them. @param {string} prefix */
+/**
+ * The rules of `warlock-admin user add --prefix`, and the right to Live. A test compares them.
+ * @param {string} prefix
+ */
 function applicationRules(prefix) {
   if (/\*$|\s/.test(prefix)) throw new Invalid('A prefix has no space, and no * at its end.');
   const own = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
   const rules = `on ~__watch__:${own} ~${own} &${own} +@write +@lock -function +eval +evalsha +fcall
     +@read +@pubsub +@transaction +@connection +cluster +sentinel -@dangerous
     +info +role +time +keys +sort_ro +acl|whoami +warlock|ready +warlock|version
-    +script|load +script|exists +eval_ro +evalsha_ro +fcall_ro +sort +restore`;
+    +script|load +script|exists +eval_ro +evalsha_ro +fcall_ro +sort +restore +warlock|watch`;
   const events = `&+sentinel &+slave &+slave-reconf-done &[-+]* &[-+]odown &[-+]sdown
     &__keyevent@0__:* &__keyspace@0__:${own} &__lock__:${own} &__redis__:invalidate &${own}
     &switch-master +subscribe +psubscribe`;
@@ -187,7 +193,7 @@ const edit = (seen) =>
         facts([
           ['State', seen.isOn ? 'on' : 'off'],
           ['Login', seen.login],
-          ['Rules', name(seen.rules)],
+          ['Rules', allOf(seen.rules)],
         ]),
         notice(
           'info',
@@ -212,7 +218,14 @@ const edit = (seen) =>
           throw new Outdated('The user has changed since it was shown.');
         const given = prefix.trim() ? applicationRules(prefix.trim()) : [];
         await command('ACL', 'SETUSER', user.trim(), ...given, ...wordsOf(rules));
-        return `The user ${plain(user)} is saved.`;
+        const saved = (await loadUsers().catch(() => [])).find((it) => it.user === user.trim());
+        const lacks = [
+          saved?.isOn === false && 'is off',
+          saved?.login === counted(0, 'password') && 'has no password',
+          saved?.login === 'any password' && 'takes any password',
+        ].filter(Boolean);
+        const but = lacks.length > 0 ? `, but ${lacks.join(' and ')}` : '';
+        return `The user ${plain(user)} is saved${but}.`;
       },
     }),
   });

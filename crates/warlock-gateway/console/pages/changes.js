@@ -1,6 +1,6 @@
 // The actions of the page Cluster.
 
-import { command, connection, Problem } from '../lib/api.js';
+import { command, connection, Problem, warlock } from '../lib/api.js';
 import { act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { counted } from '../lib/format.js';
@@ -49,8 +49,12 @@ export const transfer = (node, status) =>
           ),
       ],
       async run() {
+        const { master } = (await warlock('OVERVIEW')).status;
         await operate('TRANSFER', node.id);
-        return `n${status.master} has handed over to n${node.id}.`;
+        const isChange = master !== null && master !== node.id;
+        return isChange
+          ? `n${master} has handed over to n${node.id}.`
+          : `n${node.id} is the master.`;
       },
     }),
   });

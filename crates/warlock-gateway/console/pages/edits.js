@@ -1,12 +1,13 @@
-// The actions on a key. Each compares what was on the screen, in the step that changes it (U2).
+// The actions on a key. Each changes only what its dialog names.
 
 import { command, connection } from '../lib/api.js';
 import { isEditable, name, plain, shown } from '../lib/bytes.js';
-import { Invalid, Outdated, act } from '../lib/dialog.js';
+import { Invalid, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { count, duration, parseDuration } from '../lib/format.js';
 import { facts, notice } from '../lib/parts.js';
 import { ttlOf } from './keys.js';
+import { ifUnchanged } from './unchanged.js';
 import { TYPES, unitOf } from './values.js';
 
 /**
@@ -16,35 +17,33 @@ import { TYPES, unitOf } from './values.js';
  * @typedef {import('./values.js').Row} Row
  */
 
-// ARGV has the reply that was seen, and then commands: a read, and the writes that depend on it.
-// Each is its number of words and these words, without the key.
-const IF_SAME = `
-local at = 2
-local function call()
-  local first = at + 1
-  at = first + ARGV[at]
-  return redis.call(ARGV[first], KEYS[1], unpack(ARGV, first + 1, at - 1))
-end
-local now = call()
-local isScore = ARGV[3] == 'ZSCORE' and now and tonumber(now) == tonumber(ARGV[1])
-if not (isScore or now and tostring(now) == ARGV[1]) then return 0 end
-while ARGV[at] do call() end
-return 1`;
-
 const SCORE = /^\s*[+-]?(inf(inity)?|(\d+\.?\d*|\.\d+)(e[+-]?\d+)?)\s*$/i;
 
+/** What a page shows, without the times that count down. @param {unknown} shown */
+const steady = (shown) => JSON.stringify(shown, (part, it) => (part === 'ttl' ? it >= 0 : it));
+
 /**
- * Runs `writes` on a key if `read` still gives `old`.
- * @param {Text} key
- * @param {Command} read
- * @param {Text | number} old
- * @param {Command[]} writes
+ * Guards writes that affect the whole key.
+ * @param {Seen} seen
+ * @param {boolean} keepsTtl The writes leave the deadline as it is, so it may change.
  */
-async function ifSame(key, read, old, ...writes) {
-  const words = [read, ...writes].flatMap((it) => [it.length, ...it]);
-  if ((await command('EVAL', IF_SAME, 1, key, old, ...words)) === 0) {
-    throw new Outdated('The value is no longer the one that was shown, and was left as it is.');
-  }
+function ifKeyUnchanged(seen, keepsTtl) {
+  const reads = [['TYPE'], ...(TYPES.get(seen.type)?.whole(seen.length) ?? [])];
+  const view = (/** @type {Seen} */ { type, length, page, deadline }) =>
+    steady([type, length, page, keepsTtl || deadline]);
+  const isAsShown = async () => view(await seen.reload()) === view(seen);
+  return ifUnchanged(seen.key, keepsTtl ? reads : [...reads, ['PEXPIRETIME']], isAsShown);
+}
+
+/**
+ * Guards writes that affect one element.
+ * @param {Seen} seen
+ * @param {Row} row
+ * @param {Command[]} more Further reads.
+ */
+function ifElementUnchanged({ key, type }, row, ...more) {
+  const { element = () => [], isShown = async () => false } = TYPES.get(type) ?? {};
+  return ifUnchanged(key, [...element(row.id), ...more], () => isShown(key, row));
 }
 
 /** @param {Text} text */
@@ -62,7 +61,7 @@ function planEdit(old, isLong, save) {
     const why = 'It has bytes that a text field would change. Write it with a Redis client.';
     return { effect: notice('info', 'This value is not plain text', why) };
   }
-  const hint = 'It is saved only if the old value is still there. The TTL of the key stays.';
+  const hint = 'It is saved only if the old value is still there. Every TTL stays.';
   return {
     effect: facts([['Now', excerpt(old)]]),
     fields: [{ name: 'value', label: 'Afterwards', value: old, hint, isLong, isOptional: isLong }],
@@ -71,10 +70,9 @@ function planEdit(old, isLong, save) {
 }
 
 /** @param {Seen} seen */
-export function editString({ key, page }) {
-  const old = page?.text ?? '';
-  const save = (/** @type {string} */ value) =>
-    ifSame(key, ['GET'], old, ['SET', value, 'KEEPTTL']);
+export function editString(seen) {
+  const [key, old, write] = [seen.key, seen.page?.text ?? '', ifKeyUnchanged(seen, true)];
+  const save = (/** @type {string} */ value) => write(['SET', value, 'KEEPTTL']);
   act({
     title: ['Edit ', name(key)],
     verb: 'Save',
@@ -84,11 +82,12 @@ export function editString({ key, page }) {
 }
 
 /** @param {Seen} seen @param {Row} row */
-export function editElement({ key, type }, { id, value: old = '' }) {
-  const { get = '', replace = () => [] } = TYPES.get(type) ?? {};
+export function editElement(seen, row) {
+  const [{ key, type }, { id, value: old = '' }] = [seen, row];
+  const [{ replace = () => [] } = {}, write] = [TYPES.get(type), ifElementUnchanged(seen, row)];
   const save = async (/** @type {string} */ value) => {
     if (type === 'zset' && !SCORE.test(value)) throw new Invalid('Write a number such as 1.5.');
-    await ifSame(key, [get, id], old, replace(id, type === 'zset' ? value.trim() : value));
+    await write(replace(row, type === 'zset' ? value.trim() : value));
   };
   act({
     title: ['Edit ', name(id), ' in ', name(key)],
@@ -99,21 +98,14 @@ export function editElement({ key, type }, { id, value: old = '' }) {
 }
 
 /** @param {Seen} seen @param {Row} row */
-export function removeElement({ key, type }, { id, value }) {
-  const { get, remove } = TYPES.get(type) ?? {};
-  // A list has no command that removes by index, so the element is first made unique.
-  const mark = crypto.getRandomValues(new Uint32Array(4)).join('-');
-  const writes = remove
-    ? [remove(id)]
-    : [
-        ['LSET', id, mark],
-        ['LREM', 1, mark],
-      ];
+export function removeElement(seen, row) {
+  const [{ key, type }, { id, value }] = [seen, row];
+  const remove = TYPES.get(type)?.remove;
+  /** @type {Command[]} */
+  const positions = remove ? [] : [['LPOS', value ?? '']];
+  const write = ifElementUnchanged(seen, row, ...positions);
   const run = async () => {
-    const [[verb, ...rest]] = writes;
-    if (get) await ifSame(key, [get, id], value ?? '', ...writes);
-    else if ((await command(verb, key, ...rest)) === 0)
-      throw new Outdated('It is no longer there.');
+    await (remove ? write(remove(id)) : write(...(await removalFromList(key, row))));
     return `${plain(id)} is removed.`;
   };
   act({
@@ -126,39 +118,56 @@ export function removeElement({ key, type }, { id, value }) {
   });
 }
 
+/**
+ * A list has no command that removes by index. An element that has an equal one before it is first
+ * made unique, which needs room.
+ * @param {Text} key
+ * @param {Row} row
+ * @returns {Promise<Command[]>}
+ */
+async function removalFromList(key, { id, value = '' }) {
+  if (`${await command('LPOS', key, value)}` === id) return [['LREM', 1, value]];
+  const mark = crypto.getRandomValues(new Uint32Array(4)).join('-');
+  return [
+    ['LSET', id, mark],
+    ['LREM', 1, mark],
+  ];
+}
+
 /** @param {Seen} seen */
-export function expire({ key, ttl }) {
+export function expire(seen) {
+  const [{ key, ttl = -1 }, write] = [seen, ifKeyUnchanged(seen, false)];
   const run = async (/** @type {Record<string, string>} */ { time }) => {
-    const millis = time.trim() === '' ? 0 : parseDuration(time);
-    if (millis === null) throw new Invalid('Write a time such as 90s, 15m or 2h, or nothing.');
-    if (millis === 0) await command('PERSIST', key);
-    else if ((await command('PEXPIRE', key, millis)) === 0) throw new Outdated('The key is gone.');
+    const millis = time.trim().toLowerCase() === 'never' ? 0 : parseDuration(time);
+    if (millis === null) throw new Invalid('Write a time such as 90s, 15m or 1h 30m, or never.');
+    await write(millis === 0 ? ['PERSIST'] : ['PEXPIRE', millis]);
     return `${plain(key)} ${millis === 0 ? 'has no TTL' : `expires in ${duration(millis)}`}.`;
   };
-  const hint = 'A time such as 90s, 15m or 2h. Leave it empty to remove the TTL.';
+  const hint = 'A time such as 90s, 15m or 1h 30m. Write never to remove the TTL.';
+  const detaches =
+    'If it is the key of a session, it leaves that session and no longer ends with it.';
   act({
     title: ['Set the TTL of ', name(key)],
     verb: 'Set the TTL',
     isHarmless: true,
     plan: () => ({
-      effect: facts([['TTL now', ttlOf(ttl)]]),
+      effect: [
+        facts([['TTL now', ttlOf(ttl)]]),
+        ttl >= 0 && notice('info', 'The new time replaces this one', detaches),
+      ],
       fields: [{ name: 'time', label: 'Delete the key after', hint, isOptional: true }],
       run,
     }),
   });
 }
 
-/**
- * A short string is compared with what was shown. Of any other value, the length is.
- * @param {Seen} seen
- */
-export function deleteKey({ key, type, length, page }) {
+/** @param {Seen} seen */
+export function deleteKey(seen) {
+  const [{ key, type, length, page }, write] = [seen, ifKeyUnchanged(seen, false)];
   const kind = TYPES.get(type);
   const whole = page?.offset === 0 && page.next === null ? page.text : undefined;
   const run = async () => {
-    if (whole !== undefined) await ifSame(key, ['GET'], whole, ['DEL']);
-    else if (kind) await ifSame(key, [kind.length], length, ['DEL']);
-    else await command('DEL', key);
+    await write(['DEL']);
     return `${plain(key)} is deleted.`;
   };
   const content =

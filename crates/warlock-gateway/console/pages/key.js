@@ -1,6 +1,6 @@
 // One key: its type, size and TTL, and a page of its value.
 
-import { command } from '../lib/api.js';
+import { command, readUnlessDenied } from '../lib/api.js';
 import { bytesOf, hexDump, name, plain, shown, toUrl } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { count, counted, size } from '../lib/format.js';
@@ -25,7 +25,8 @@ import { PAGE_BYTES, TYPES, unitOf } from './values.js';
 /**
  * @typedef {import('../lib/bytes.js').Text} Text
  * @typedef {{key: Text, type: string, bytes?: number, ttl?: number, length: number,
- *   page?: import('./values.js').ValuePage}} Seen What the page shows of a key.
+ *   deadline?: number, page?: import('./values.js').ValuePage, reload: () => Promise<Seen>}} Seen
+ *   What the page shows of a key.
  */
 
 /** Elements that are larger on average are loaded only on request. */
@@ -42,21 +43,16 @@ export function keyPage(page) {
     keysAddress(key, { from, as, large, ...changed });
   /** @returns {Promise<Seen>} */
   const load = async () => {
+    const deadline = await readUnlessDenied(['PEXPIRETIME', key]);
     const [{ type = await command('TYPE', key), bytes, ttl }] = await describe([key]);
+    const known = { key, type, bytes, ttl, deadline, reload: load };
     const kind = TYPES.get(type);
-    if (!kind) return { key, type, bytes, ttl, length: 0 };
+    if (!kind) return { ...known, length: 0 };
     const length = await command(kind.length, key);
     const each = type === 'string' ? 1 : (bytes ?? 0) / Math.max(length, 1);
     const rows = Math.max(1, Math.min(100, Math.floor(PAGE_BYTES / each)));
     const isWanted = each <= ELEMENT_BYTES_MAX || large !== '';
-    return {
-      key,
-      type,
-      bytes,
-      ttl,
-      length,
-      page: isWanted ? await kind.read(key, from, rows) : undefined,
-    };
+    return { ...known, length, page: isWanted ? await kind.read(key, from, rows) : undefined };
   };
   return [
     heading(name(key), crumbs(key)),
@@ -140,8 +136,9 @@ function body(seen, format, at) {
     const options = { offset: page.offset, most: Infinity };
     return h('pre.value', { tabindex: 0 }, formatted(page.text, format, options));
   }
+  const hasTtls = page.rows?.some(({ ttl = -1 }) => ttl >= 0);
   return table(
-    [...kind.titles, 'Actions'],
+    [...kind.titles, ...(hasTtls ? ['>TTL'] : []), 'Actions'],
     (page.rows ?? []).map((row) => {
       const label = plain(row.id);
       return {
@@ -151,6 +148,7 @@ function body(seen, format, at) {
           row.fields?.map(([field, value]) =>
             h('div.pair', null, muted(name(field)), cell(value, format)),
           ) ?? cell(row.value ?? row.id, seen.type === 'zset' ? 'text' : format),
+          ...(hasTtls ? [ttlOf(row.ttl)] : []),
           [
             kind.replace &&
               button('Edit', () => editElement(seen, row), { label: `Edit ${label}` }),

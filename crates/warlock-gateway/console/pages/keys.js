@@ -51,6 +51,8 @@ class Scan {
   /** @type {Map<string, {prefix: Text, keys: Set<string>}>} */
   folders = new Map();
   found = 0;
+  requests = 0;
+  began = performance.now();
 
   /** @param {Text} prefix @param {string} pattern If it is not empty, there are no folders. */
   constructor(prefix, pattern) {
@@ -63,6 +65,7 @@ class Scan {
     for (let sent = 0; sent < REQUESTS_AT_ONCE && this.cursor !== null; sent += 1) {
       const cursor = this.cursor && `&cursor=${encodeURIComponent(this.cursor)}`;
       const page = await json(inDatabase(`v1/keys?limit=${PAGE_KEYS}&${this.filter}${cursor}`));
+      this.requests += 1;
       page.keys.forEach((/** @type {Text} */ key) => this.add(key));
       this.cursor = page.cursor ?? null;
       if (performance.now() > end) return;
@@ -148,25 +151,31 @@ export function keysPage(page) {
   let [scan, wantsMore, shownRows] = [new Scan(prefix, match), true, ROWS];
   /** @type {Array<{id: string, key?: Text, folder?: {prefix: Text, keys: Set<string>}}>} */
   let rows = [];
+  /** @type {Map<string, Awaited<ReturnType<typeof describe>>[0]>} */
+  const details = new Map();
   const load = async () => {
-    if (wantsMore) {
-      await scan.advance();
-      [rows, wantsMore] = [scan.rows(), false];
+    const isShort = scan.cursor === null && scan.requests <= REQUESTS_AT_ONCE;
+    if (wantsMore) await scan.advance();
+    else if (isShort) {
+      // A short list is read again. A long one stays, and the page shows its age.
+      const again = new Scan(prefix, match);
+      await again.advance();
+      if (again.cursor === null || again.requests === REQUESTS_AT_ONCE) scan = again;
     }
-    // Older rows keep no details, so that one request describes at most 200 keys.
+    if (wantsMore || isShort) [rows, wantsMore] = [scan.rows(), false];
+    // Earlier rows keep their last details, so that one request describes at most 200 keys.
     const keys = rows
       .slice(0, shownRows)
       .slice(-PAGE_KEYS)
       .flatMap((it) => it.key ?? []);
-    const details = await describe(keys);
-    return new Map(keys.map((key, place) => [toUrl(key), details[place]]));
+    (await describe(keys)).forEach((it, place) => details.set(toUrl(keys[place]), it));
   };
   /** @param {() => void} change */
   const then = (change) => () => {
     change();
     refresh();
   };
-  const render = (/** @type {Awaited<ReturnType<typeof load>>} */ details) =>
+  const render = () =>
     card(
       match || prefix !== '' ? name(match || prefix) : 'All keys',
       button(
@@ -209,7 +218,7 @@ export function keysPage(page) {
       databases((db) => keysAddress(undefined, { db, prefix, match })),
       search('Prefix or pattern', match || (isEditable(prefix) ? prefix : ''), go),
     ),
-    live(page, { load, render, every: 3000 }),
+    live({ ...page, noteFresh: () => page.noteFresh(scan.began) }, { load, render, every: 3000 }),
   ];
 }
 

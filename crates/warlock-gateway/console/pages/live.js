@@ -99,7 +99,7 @@ export function livePage({ query, signal, noteFresh }) {
     while (!running.aborted) {
       let wait = 500;
       try {
-        const reason = await watch(patternOf(filter), running, { opened, take });
+        const reason = await watch(patternOf(filter, ''), running, { opened, take });
         take({ reason: isPaused ? 'the view was paused' : reason });
         wait = reason === TOO_FAST ? REST_MS : wait;
       } catch (error) {
@@ -153,7 +153,7 @@ export function livePage({ query, signal, noteFresh }) {
     heading(
       'Live',
       'The changes of keys and locks in the order of the log, the newest first.',
-      search('Filter by name', filter, (q) => address('live', undefined, { q })),
+      search('Prefix or pattern', filter, (q) => address('live', undefined, { q })),
     ),
     trouble,
     content,

@@ -59,6 +59,10 @@ async function load() {
     if (known) OF_NODE.forEach((figure) => (known[figure] += user[figure]));
     else users.set(user.user, { ...user });
   }
+  for (const user of users.values()) {
+    user.locks -= user.queued ?? 0;
+    user.waits += user.queued ?? 0;
+  }
   return { nodes: all.length, users: [...users.values()], limits: all.flatMap((it) => it.limits) };
 }
 

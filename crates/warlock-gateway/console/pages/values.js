@@ -1,25 +1,30 @@
 // How a value of each type is read in pages, and how one of its elements is changed.
 
-import { command } from '../lib/api.js';
-import { fromUrl, toUrl } from '../lib/bytes.js';
+import { command, readUnlessDenied } from '../lib/api.js';
+import { bytesOf, fromUrl, textOf, toUrl } from '../lib/bytes.js';
 
 /**
  * @typedef {import('../lib/bytes.js').Text} Text
  * @typedef {import('../lib/api.js').Command} Command
- * @typedef {{id: Text, value?: Text, fields?: Text[][]}} Row One element.
+ * @typedef {{id: Text, value?: Text, fields?: Text[][], ttl?: number}} Row One element.
  * @typedef {{next: string | null, rows?: Row[], text?: Text, offset?: number}} ValuePage
  * @typedef {object} Type
  * @property {string} length The command that tells it.
  * @property {string} unit What it counts.
  * @property {string[]} titles The columns.
  * @property {(key: Text, from: string, rows: number) => Promise<ValuePage>} read
- * @property {string} [get] The command that reads the element which `replace` and `remove` compare.
- * @property {(id: Text, value: Text) => Command} [replace] Without the key, as are the next.
+ * @property {(key: Text, row: Row) => Promise<boolean>} [isShown] Whether the row is up to date.
+ * @property {(length: number) => Command[]} whole Reads all. Without the key, as are the next.
+ * @property {(id: Text) => Command[]} [element] Reads one element.
+ * @property {(row: Row, value: Text) => Command} [replace]
  * @property {(id: Text) => Command} [remove]
  */
 
 /** About the most bytes of a page. */
 export const PAGE_BYTES = 32 * 1024;
+
+/** The bytes of a string that a script reads at a time. */
+const PIECE_BYTES = 1024 * 1024;
 
 /** @param {Text[]} words @returns {Text[][]} */
 const pairs = (words) =>
@@ -39,6 +44,36 @@ const scanned = (scan, rowsOf) => async (key, from, rows) => {
   return { next: cursor === '0' ? null : cursor, rows: rowsOf(words) };
 };
 
+/**
+ * Compares a row with the reply to a command.
+ * @param {string} get
+ * @returns {NonNullable<Type['isShown']>}
+ */
+const hasValue = (get) => async (key, row) => {
+  const reply = await command(get, key, row.id);
+  return (
+    JSON.stringify(typeof reply === 'number' ? `${reply}` : reply) === JSON.stringify(row.value)
+  );
+};
+
+/**
+ * The milliseconds that are left to each field; none if the backend or the user cannot tell.
+ * @param {Text} key
+ * @param {Row[]} rows
+ * @returns {Promise<number[]>}
+ */
+const fieldTtls = async (key, rows) =>
+  (rows.length > 0 &&
+    (await readUnlessDenied(['HPTTL', key, 'FIELDS', rows.length, ...rows.map((it) => it.id)]))) ||
+  [];
+
+/** Leaves out the start of a character that the next page continues. @param {Text} text */
+function wholeCharacters(text) {
+  const bytes = bytesOf(text);
+  const shorter = [0, 1, 2, 3].map((cut) => textOf(bytes.subarray(0, bytes.length - cut)));
+  return shorter.find((it) => typeof it === 'string') ?? text;
+}
+
 /** @type {Map<string, Type>} */
 export const TYPES = new Map(
   Object.entries(
@@ -54,16 +89,40 @@ export const TYPES = new Map(
             command('GETRANGE', key, offset, end - 1),
             command('GETRANGE', key, end, end),
           ]);
-          return { next: beyond === '' ? null : `${end}`, text, offset };
+          if (beyond === '') return { next: null, text, offset };
+          const part = wholeCharacters(text);
+          return { next: `${offset + bytesOf(part).length}`, text: part, offset };
         },
+        whole: (length) => [
+          ['STRLEN'],
+          ...Array.from({ length: Math.ceil(length / PIECE_BYTES) }, (_, piece) => [
+            'GETRANGE',
+            piece * PIECE_BYTES,
+            (piece + 1) * PIECE_BYTES - 1,
+          ]),
+        ],
       },
       hash: {
         length: 'HLEN',
         unit: 'fields',
         titles: ['Field', 'Value'],
-        read: scanned('HSCAN', (words) => pairs(words).map(([id, value]) => ({ id, value }))),
-        get: 'HGET',
-        replace: (id, value) => ['HSET', id, value],
+        async read(key, from, most) {
+          const scan = scanned('HSCAN', (all) => pairs(all).map(([id, value]) => ({ id, value })));
+          const { next, rows = [] } = await scan(key, from, most);
+          const ttls = await fieldTtls(key, rows);
+          return { next, rows: rows.map((row, place) => ({ ...row, ttl: ttls[place] ?? -1 })) };
+        },
+        async isShown(key, row) {
+          const [ttl = -1] = await fieldTtls(key, [row]);
+          return ttl >= 0 === (row.ttl ?? -1) >= 0 && hasValue('HGET')(key, row);
+        },
+        whole: () => [['HGETALL']],
+        element: (id) => [
+          ['HGET', id],
+          ['HPEXPIRETIME', 'FIELDS', 1, id],
+        ],
+        replace: ({ id, ttl = -1 }, value) =>
+          ttl >= 0 ? ['HSETEX', 'KEEPTTL', 'FIELDS', 1, id, value] : ['HSET', id, value],
         remove: (id) => ['HDEL', id],
       },
       list: {
@@ -80,14 +139,19 @@ export const TYPES = new Map(
             rows: values.map((value, place) => ({ id: `${first + place}`, value })),
           };
         },
-        get: 'LINDEX',
-        replace: (id, value) => ['LSET', id, value],
+        isShown: hasValue('LINDEX'),
+        whole: () => [['LRANGE', 0, -1]],
+        element: (id) => [['LINDEX', id]],
+        replace: ({ id }, value) => ['LSET', id, value],
       },
       set: {
         length: 'SCARD',
         unit: 'members',
         titles: ['Member'],
         read: scanned('SSCAN', (words) => words.map((id) => ({ id }))),
+        isShown: async (key, { id }) => Boolean(await command('SISMEMBER', key, id)),
+        whole: () => [['SMEMBERS']],
+        element: (id) => [['SISMEMBER', id]],
         remove: (id) => ['SREM', id],
       },
       zset: {
@@ -104,8 +168,10 @@ export const TYPES = new Map(
             rows: members.map(([id, score]) => ({ id, value: `${score}` })),
           };
         },
-        get: 'ZSCORE',
-        replace: (id, score) => ['ZADD', score, id],
+        isShown: hasValue('ZSCORE'),
+        whole: () => [['ZRANGE', 0, -1, 'WITHSCORES']],
+        element: (id) => [['ZSCORE', id]],
+        replace: ({ id }, score) => ['ZADD', score, id],
         remove: (id) => ['ZREM', id],
       },
       stream: {
@@ -127,6 +193,12 @@ export const TYPES = new Map(
             rows: entries.map(([id, words]) => ({ id, fields: pairs(words) })),
           };
         },
+        async isShown(key, { id, fields }) {
+          const [[, words = []] = []] = await command('XRANGE', key, id, id);
+          return JSON.stringify(pairs(words)) === JSON.stringify(fields);
+        },
+        whole: () => [['XRANGE', '-', '+']],
+        element: (id) => [['XRANGE', id, id]],
         remove: (id) => ['XDEL', id],
       },
     }),
