@@ -86,6 +86,28 @@ fn leaked_connections_give_way_to_another_user() {
 }
 
 #[test]
+fn a_queued_request_is_one_wait_and_no_lock() {
+    let mut cluster = one_node().start();
+    let mut admin = add_teams(cluster.node(1));
+    let [mut queued, mut blocked] = [(); 2].map(|()| login(cluster.node(1), "reports"));
+    let token = admin.text(&["LOCK.ACQUIRE", "job", "holder", "PX", "600000"]);
+    queued.ok(&["LOCK.ACQUIRE", "job", "one", "PX", "600000", "QUEUE", "600000"]);
+    blocked.send(&["LOCK.ACQUIRE", "job", "two", "PX", "600000", "BLOCK", "600000"]).unwrap();
+    await_figure(&mut admin, "reports", "queued", 2);
+    let table = done(cluster.node(1), &["usage"]);
+    let row = table.lines().find(|it| it.starts_with("reports")).unwrap();
+    assert_eq!(Vec::from_iter(row.split_whitespace())[1..5], ["2", "0", "0", "2"], "{table}");
+
+    admin.ok(&["LOCK.RELEASE", "job", &token]);
+    await_figure(&mut admin, "reports", "queued", 1);
+    admin.ok(&["SAVE"]);
+    cluster.node_mut(1).kill();
+    cluster.node_mut(1).start();
+    cluster.await_ready();
+    await_figure(&mut cluster.node(1).connect(), "reports", "locks", 1);
+}
+
+#[test]
 fn the_gateway_has_a_wait_and_a_connection_for_another_user() {
     needs!("prlimit");
     let mut cluster = one_node().with_gateway().prepare();

@@ -89,6 +89,7 @@ impl Draft {
     fn add_state(&mut self, store: &Reader) {
         let holdings = store.holdings();
         self.add(self.named(holdings.claims.iter()), |it| &mut it.locks);
+        self.add(self.named(holdings.queued.iter()), |it| &mut it.queued);
         self.add(self.named(holdings.sessions.iter()), |it| &mut it.sessions);
         self.add(self.named(holdings.feeds.iter()), |it| &mut it.feeds);
         self.add(self.named(holdings.subscriptions.iter()), |it| &mut it.subscriptions);

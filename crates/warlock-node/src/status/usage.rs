@@ -29,9 +29,11 @@ pub struct UserUsage {
     pub connections: u64,
     /// Lock requests in the cluster that hold or wait.
     pub locks: u64,
+    /// Those of them that wait.
+    pub queued: u64,
     /// Sessions and etcd leases in the cluster.
     pub sessions: u64,
-    /// Requests on this node that are blocked on a key or a lock.
+    /// Requests on this node that are blocked on a key.
     pub waits: u64,
     /// etcd watches on this node.
     pub watches: u64,
@@ -97,14 +99,14 @@ impl UserUsage {
     /// The number of its figures.
     pub const FIGURES: usize = 10;
 
-    /// All its numbers.
+    /// Its numbers as tables show them: a lock request that waits is among the waits.
     #[must_use]
     pub const fn figures(&self) -> [u64; Self::FIGURES] {
         [
             self.connections,
-            self.locks,
+            self.locks.saturating_sub(self.queued),
             self.sessions,
-            self.waits,
+            self.waits + self.queued,
             self.watches,
             self.feeds,
             self.subscriptions,

@@ -111,7 +111,7 @@ impl Claims<'_, '_> {
     #[inline]
     pub(super) fn insert(&mut self, number: u64, claim: &Claim) -> Outcome {
         self.enter(number, claim, true)?;
-        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Claims(claim.user, 1));
+        self.count(claim, 1);
         self.replace(number, None, claim)
     }
 
@@ -125,8 +125,7 @@ impl Claims<'_, '_> {
     pub(super) fn remove(&mut self, number: u64, claim: &Claim) -> Outcome {
         let was_there = self.locks.records().remove(&numbered(CLAIM, number));
         if was_there {
-            let change = HoldingChange::Claims(claim.user, -1);
-            self.locks.scope.state_mut().change_lock_holdings(change);
+            self.count(claim, -1);
         }
         let old_ms = claim.deadline_ms.filter(|_| was_there);
         self.locks.deadlines().change(Lease::Claim(number), old_ms, None)?;
@@ -141,6 +140,15 @@ impl Claims<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    #[inline(always)]
+    fn count(&mut self, claim: &Claim, difference: i64) {
+        let state = self.locks.scope.state_mut();
+        state.change_lock_holdings(HoldingChange::Claims(claim.user, difference));
+        if claim.missing.is_some() {
+            state.change_lock_holdings(HoldingChange::Queued(claim.user, difference));
+        }
     }
 
     /// Enters a claim among those that wait and those of its session, or takes it out.

@@ -122,18 +122,21 @@ pub(super) struct LeaseRecord {
     pub(super) lease: Lease,
     pub(super) due_ms: Option<u64>,
     pub(super) user: User,
+    /// A claim that is not granted.
+    pub(super) is_queued: bool,
 }
 
 pub(super) fn lease_in(item: &Item) -> Option<LeaseRecord> {
     let lease = lease_of(item.key())?;
     let text = Text::of_item(item);
-    let (due_ms, user) = match lease {
-        Lease::Claim(_) => Claim::decode(&text.bytes()).map(|it| (it.deadline_ms, it.user))?,
+    let (due_ms, user, is_queued) = match lease {
+        Lease::Claim(_) => Claim::decode(&text.bytes())
+            .map(|it| (it.deadline_ms, it.user, it.missing.is_some()))?,
         Lease::Session(_) => {
-            Session::decode(&text.bytes()).map(|it| (Some(it.due_ms()), it.user))?
+            Session::decode(&text.bytes()).map(|it| (Some(it.due_ms()), it.user, false))?
         }
     };
-    Some(LeaseRecord { lease, due_ms, user })
+    Some(LeaseRecord { lease, due_ms, user, is_queued })
 }
 
 fn lease_of(key: &[u8]) -> Option<Lease> {

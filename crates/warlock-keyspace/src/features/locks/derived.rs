@@ -56,7 +56,10 @@ impl Derived {
         let (Self { mut tally, mut holdings, .. }, mut deadlines) = (Self::default(), Vec::new());
         locks.records().visit(|item| {
             tally.lines += u64::from(item.key().first() == Some(&LINE));
-            let Some(LeaseRecord { lease, due_ms, user }) = lease_in(item) else { return };
+            let Some(LeaseRecord { lease, due_ms, user, is_queued }) = lease_in(item) else {
+                return;
+            };
+            holdings.apply(HoldingChange::Queued(user, is_queued.into()));
             deadlines.extend(due_ms.map(|ms| (lease, ms)));
             holdings.apply(match lease {
                 Lease::Claim(_) => HoldingChange::Claims(user, 1),

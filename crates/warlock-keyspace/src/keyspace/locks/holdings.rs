@@ -13,6 +13,8 @@ use crate::keyspace::state::State;
 #[derive(Debug, Default, PartialEq)]
 pub struct LockHoldings {
     pub(crate) claims: ByUser,
+    /// Those of the claims that are not granted.
+    pub(crate) queued: ByUser,
     pub(crate) sessions: ByUser,
     kept_bytes: ByUser,
     /// By the number of the session.
@@ -33,6 +35,7 @@ pub(crate) struct KeptReplies {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum HoldingChange {
     Claims(User, i64),
+    Queued(User, i64),
     Sessions(User, i64),
     /// What the session with this number keeps from now on.
     Kept(u64, Option<KeptReplies>),
@@ -46,6 +49,10 @@ impl LockHoldings {
             HoldingChange::Claims(user, difference) => {
                 self.claims.change(user, difference);
                 HoldingChange::Claims(user, -difference)
+            }
+            HoldingChange::Queued(user, difference) => {
+                self.queued.change(user, difference);
+                HoldingChange::Queued(user, -difference)
             }
             HoldingChange::Sessions(user, difference) => {
                 self.sessions.change(user, difference);

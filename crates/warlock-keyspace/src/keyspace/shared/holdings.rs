@@ -10,6 +10,8 @@ use crate::keyspace::state::State;
 pub struct Holdings {
     /// Requests for native locks, granted or waiting.
     pub claims: ByUser,
+    /// Those of them that wait.
+    pub queued: ByUser,
     /// Sessions and etcd leases.
     pub sessions: ByUser,
     /// Feeds. Those from before feature version 4 belong to `default`.
@@ -39,6 +41,7 @@ impl Holdings {
     /// Copies everything but the feeds, which readers count in their index.
     pub(super) fn update(&mut self, State { lock_holdings, clients, .. }: &mut State) {
         lock_holdings.claims.publish(&mut self.claims);
+        lock_holdings.queued.publish(&mut self.queued);
         lock_holdings.sessions.publish(&mut self.sessions);
         clients.topics.by_user.publish(&mut self.subscriptions);
         clients.topics.patterns.bytes_by_user.publish(&mut self.pattern_bytes);

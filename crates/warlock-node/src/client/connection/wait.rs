@@ -50,7 +50,9 @@ impl Wait {
 
     pub(super) fn block(&mut self, spec: &'static CommandSpec, user: User, turn: &Turn) {
         self.begin(Awaiting::Data(spec), &turn.front);
-        self.counted = Some(turn.shared.counters.activity.users.waits.enter(user));
+        // The state counts those that wait for a lock.
+        let waits = &turn.shared.counters.activity.users.waits;
+        self.counted = (spec.name != "lock.acquire").then(|| waits.enter(user));
     }
 
     pub(super) fn end(&mut self, front: &Front) {

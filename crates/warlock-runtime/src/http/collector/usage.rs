@@ -16,11 +16,12 @@ type Labels = Vec<(&'static str, String)>;
 /// A name, its help, and its value.
 type Row<T> = (&'static str, &'static str, fn(&T) -> u64);
 
-const USER_GAUGES: [Row<UserUsage>; 7] = [
+const USER_GAUGES: [Row<UserUsage>; 8] = [
     ("user_connections", "Connections of a user to this node", |it| it.connections),
     ("user_locks", "Lock requests of a user in the cluster that hold or wait", |it| it.locks),
+    ("user_queued", "Lock requests of a user in the cluster that wait", |it| it.queued),
     ("user_sessions", "Sessions and etcd leases of a user in the cluster", |it| it.sessions),
-    ("user_waits", "Blocked requests of a user on this node", |it| it.waits),
+    ("user_waits", "Requests of a user on this node that are blocked on a key", |it| it.waits),
     ("user_watches", "Open etcd watches of a user on this node", |it| it.watches),
     ("user_feeds", "Feeds of a user in the cluster", |it| it.feeds),
     ("user_subscriptions", "Subscriptions of a user in the cluster", |it| it.subscriptions),
