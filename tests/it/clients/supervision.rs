@@ -65,9 +65,36 @@ fn no_descendant_outlives_the_lock() {
     holder.kill();
     eventually("all have ended", || running(&ids));
 
-    let script = format!("{FUGITIVES}; until [ $(wc -l <ids) = 4 ]; do :; done; exit 42");
-    let code = lock(&cluster, "ended", &script).finish().code;
-    assert_eq!((code, running(&take_ids(&cluster, 4))), (Some(42), Ok(())));
+    let (holder, ids) = (lock(&cluster, "ended", FUGITIVES), take_ids(&cluster, 4));
+    await_text(&holder, "until its descendants have ended");
+    done(cluster.node(1), &["force-unlock", "ended", "--reason", "a test"]);
+    assert_eq!((holder.finish().code, running(&ids)), (Some(12), Ok(())));
+
+    let holder = lock(&cluster, "both", "echo $PPID >ids; echo $$ >>ids; exec tail -f /dev/null");
+    let ids = take_ids(&cluster, 2);
+    holder.signal(Signal::STOP);
+    kill_process(Pid::from_raw(ids[0]).unwrap(), Signal::KILL).unwrap();
+    holder.kill();
+    eventually("the program has ended with its watchdog", || running(&ids));
+}
+
+fn await_text(holder: &Process, text: &str) {
+    eventually(text, || {
+        let log = holder.log_text();
+        if log.contains(text) { Ok(()) } else { Err(log) }
+    });
+}
+
+#[test]
+fn the_lock_is_held_until_background_work_has_ended() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let script = "mkfifo pipe; cat pipe >copy & exit 42";
+    let holder = lock(&cluster, "job", script);
+    await_text(&holder, "until its descendants have ended: cat (");
+    assert!(done(cluster.node(1), &["locks"]).contains("job"));
+    fs::write(cluster.directory().join("pipe"), "whole").unwrap();
+    assert_eq!(holder.finish().code, Some(42));
+    assert_eq!(fs::read_to_string(cluster.directory().join("copy")).unwrap(), "whole");
 }
 
 #[test]
@@ -105,17 +132,18 @@ fn the_children_of_a_script_clean_up_under_the_lock() {
         tail -f /dev/null & echo $$ >ids; wait"
     );
     fs::write(cluster.directory().join("worker"), worker).unwrap();
-    for (name, script, code) in [
-        ("plain", "sh worker; exit 1", 143),
-        ("detached", "setsid sh worker; exit 1", 143),
-        ("abandoned", "sh worker & until [ -s ids ]; do :; done", 0),
+    for (name, script) in [
+        ("plain", "sh worker; exit 1"),
+        ("detached", "setsid sh worker; exit 1"),
+        ("abandoned", "sh worker &"),
     ] {
         let holder = lock(&cluster, name, script);
-        if code != 0 {
-            take_ids(&cluster, 1);
-            holder.signal(Signal::TERM);
+        take_ids(&cluster, 1);
+        if name == "abandoned" {
+            await_text(&holder, "until its descendants have ended");
         }
-        assert_eq!(holder.finish().code, Some(code), "{name}");
+        holder.signal(Signal::TERM);
+        assert_eq!(holder.finish().code, Some(143), "{name}");
         let seen = fs::read_to_string(cluster.directory().join("seen")).unwrap();
         assert!(seen.contains(name), "{name}: {seen}");
     }

@@ -6,7 +6,7 @@ use std::process::Command;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value as Json, json};
 use warlock_support::needs;
-use warlock_tests::{Http, Node, Process, Secured, done, eventually, refused};
+use warlock_tests::{Http, Node, Process, Secured, done, eventually, operate, refused};
 
 use super::client::Etcd;
 use super::logins::{DENIED, connect};
@@ -105,8 +105,14 @@ fn a_node_reports_its_version_health_quota_and_locks() {
     let listing: Json = serde_json::from_str(&done(node, &["locks", "--json"])).unwrap();
     assert_eq!(listing["etcd_locks"][0]["holder"]["lease"], format!("{lease:016x}"));
     assert!(done(node, &["locks"]).contains(&format!("/job  holds  etcd  lease {lease:016x}")));
-    let advice = done(node, &["force-unlock", "/job", "--reason", "test"]);
-    assert!(advice.contains(&format!("`etcdctl lease revoke {lease:016x}`")), "{advice}");
+    let force = |advice: &str| {
+        let output = operate(node, &["force-unlock", "/job", "--reason", "test"]);
+        let is_advised = String::from_utf8_lossy(&output.stdout).contains(advice);
+        assert!(is_advised && output.status.code() == Some(9), "{output:?}");
+    };
+    force(&format!("`etcdctl lease revoke {lease:016x}`"));
+    command(node, "ACL SETUSER default -@etcd");
+    force("may hold one that this user cannot see");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use std::ffi::OsString;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream as StdStream;
 use std::time::Duration;
 
@@ -42,6 +42,8 @@ pub(super) enum Report {
     Ready,
     Started,
     NotStarted(String),
+    /// The program has ended by itself, and these descendants still run.
+    Outlasting(Vec<(i32, String)>),
     /// These processes still run some time after SIGKILL.
     Survivors(Vec<i32>),
     /// The program has ended with this status, and no descendant is left.
@@ -57,18 +59,17 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    /// The holder's end, and the standard input for the watchdog.
-    pub(super) fn open() -> io::Result<(Self, OwnedFd)> {
+    /// The parent's end, and the standard input for its child, which gets `input` through it.
+    pub(super) fn open(input: BorrowedFd<'_>) -> io::Result<(Self, OwnedFd)> {
         let (own, other) = StdStream::pair()?;
-        let (input, mut space) = (io::stdin(), [MaybeUninit::uninit(); cmsg_space!(ScmRights(1))]);
-        let passed = [input.as_fd()];
+        let (passed, mut space) = ([input], [MaybeUninit::uninit(); cmsg_space!(ScmRights(1))]);
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&passed));
         sendmsg(&own, &[IoSlice::new(&[0])], &mut control, SendFlags::empty())?;
         Ok((Self::new(own)?, other.into()))
     }
 
-    /// The watchdog's end, and the standard input for the program.
+    /// The child's end, and the standard input for the program.
     pub(super) fn inherit() -> io::Result<(Self, OwnedFd)> {
         let own = StdStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(1))];

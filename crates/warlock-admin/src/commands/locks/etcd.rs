@@ -1,7 +1,7 @@
 //! The locks and elections of etcd clients, for `locks`.
 
 use serde::Serialize;
-use warlock_client::{Client, Command, Error, Value};
+use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
 
 use crate::output::failure::Failure;
@@ -24,16 +24,16 @@ pub(super) struct Contender {
 
 pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
     let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern]);
-    let locks: Vec<Value> = match client.query(&command).await {
-        Err(Error::Server(reply)) if means_none(&reply) => Vec::new(),
-        reply => reply?,
-    };
+    let locks: Vec<Value> = client.query(&command).await?;
     locks.iter().map(|it| lock(it).ok_or_else(|| Failure::unexpected("ETCD.LEASE_RO"))).collect()
 }
 
-/// There are none for a user without the right to etcd keys.
-fn means_none(reply: &str) -> bool {
-    ErrorCode::of_reply(reply) == Some(ErrorCode::NoPerm)
+/// The same, with none for a user without the right to etcd keys.
+pub(super) async fn visible(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
+    match locks(client, pattern).await {
+        Err(failure) if failure.code == ErrorCode::NoPerm => Ok(Vec::new()),
+        result => result,
+    }
 }
 
 fn lock(reply: &Value) -> Option<EtcdLock> {
@@ -50,13 +50,4 @@ fn contender(reply: &Value) -> Option<Contender> {
     };
     let lease = String::from_utf8_lossy(lease).into();
     Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs() })
-}
-
-#[cfg(test)]
-#[test]
-fn only_a_missing_right_means_that_there_are_no_locks() {
-    assert!(means_none("NOPERM this user"));
-    for reply in ["ERR the pattern is too slow to match", "ERR syntax error", "OOM full"] {
-        assert!(!means_none(reply), "{reply}");
-    }
 }

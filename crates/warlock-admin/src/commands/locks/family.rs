@@ -28,6 +28,12 @@ impl Process {
         Self::parse(id, &fs::read(format!("/proc/{id}/stat")).ok()?)
     }
 
+    /// The name of its program, or nothing once it has ended.
+    pub(super) fn name(&self) -> String {
+        let name = fs::read(format!("/proc/{}/comm", self.id)).unwrap_or_default();
+        String::from_utf8_lossy(name.trim_ascii_end()).into_owned()
+    }
+
     pub(super) fn signal(&self, signal: Signal) {
         // It may have ended, or belong to another user. Callers look at what remains.
         let _refused = Pid::from_raw(self.id).map(|id| kill_process(id, signal));

@@ -6,6 +6,7 @@ mod family;
 mod hold;
 mod program;
 mod run;
+mod start;
 mod watchdog;
 
 use std::process::ExitCode;
@@ -13,10 +14,12 @@ use std::time::Duration;
 
 use serde_json::json;
 use warlock_client::{Claim, Client, Command, LockInfo, SessionInfo};
-use warlock_errors::ErrorCode;
+use warlock_errors::{AdminExit, ErrorCode};
 
 use self::etcd::EtcdLock;
 use crate::cli::LockAction;
+use crate::cluster::query::describe;
+use crate::cluster::status::Status;
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
 use crate::output::{Output, counted, printable, render, render_by_first};
@@ -31,11 +34,14 @@ pub(super) async fn run(
         LockAction::LockWatch => {
             return watchdog::serve().await.map_err(|it| run::not_started(&it));
         }
+        LockAction::LockStart => {
+            return start::become_program().await.map_err(|it| run::not_started(&it));
+        }
         LockAction::Locks { pattern } => {
             let client = ready_node(client).await?;
             show_locks(
                 &client.locks(pattern).await?,
-                &etcd::locks(&client, pattern).await?,
+                &etcd::visible(&client, pattern).await?,
                 output,
             );
         }
@@ -46,27 +52,37 @@ pub(super) async fn run(
                 None => client.force(name, reason).await?,
                 Some(token) => force_token(&client, name, reason, *token).await?,
             };
-            let text = match forced {
-                0 => explain_unheld(&client, name).await,
-                _ => format!("taken from {}", counted(forced as u64, "holder")),
+            let remaining = if forced == 0 { etcd_lock_left(&client, name).await } else { None };
+            let text = match (&remaining, forced) {
+                (Some(what), _) => format!("no native lock was held, but {what}"),
+                (None, 0) => {
+                    "the lock was not held: list the names with `warlock-admin locks`".into()
+                }
+                (None, _) => format!("taken from {}", counted(forced as u64, "holder")),
             };
             output.show(&json!({ "forced": forced }), &format!("{text}\n"));
+            if remaining.is_some() {
+                return Ok(AdminExit::LeftOut.code().into());
+            }
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Why `force-unlock` has taken nothing. `locks` also lists those of etcd clients.
-async fn explain_unheld(client: &Client, name: &str) -> String {
-    let pattern = name.replace(['*', '[', '\\'], "?");
-    let similar = etcd::locks(client, &pattern).await.unwrap_or_default();
-    match similar.iter().find(|it| it.name == name) {
-        Some(lock) => format!(
-            "no native lock was held, but an etcd client holds a lock of this name: free it with \
-             `etcdctl lease revoke {}`",
-            lock.holder.lease
-        ),
-        None => "the lock was not held: list the names with `warlock-admin locks`".to_owned(),
+/// Describes a lock of etcd clients that `force-unlock` may have left. `locks` lists those too.
+async fn etcd_lock_left(client: &Client, name: &str) -> Option<String> {
+    match etcd::locks(client, &name.replace(['*', '[', '\\'], "?")).await {
+        Ok(similar) => similar.iter().find(|it| it.name == name).map(|lock| {
+            let lease = &lock.holder.lease;
+            format!("an etcd client holds it: free it with `etcdctl lease revoke {lease}`")
+        }),
+        Err(failure) => {
+            let status = describe::<Status>(client, "STATUS").await;
+            let has_no_lease = status.is_ok_and(|it| it.etcd.is_none_or(|it| it.leases == 0));
+            let why = failure.message;
+            (!has_no_lease)
+                .then(|| format!("an etcd client may hold one that this user cannot see: {why}"))
+        }
     }
 }
 

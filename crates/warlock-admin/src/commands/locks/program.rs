@@ -1,6 +1,7 @@
 //! The lock holder's handle to the program, which it runs through a [watchdog](super::watchdog).
 
 use std::io::{self, IsTerminal};
+use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
@@ -31,7 +32,7 @@ impl Program {
         // If the watchdog is killed, its descendants pass to this process.
         adopt_orphans()?;
         let bystanders = descendants(own_id(), &[]).iter().map(|it| it.id).collect();
-        let (mut channel, input) = Channel::open()?;
+        let (mut channel, input) = Channel::open(io::stdin().as_fd())?;
         // This path works even if an upgrade has replaced or removed the file.
         let watchdog = Command::new("/proc/self/exe")
             .arg0(NAME.to_string_lossy().as_ref())

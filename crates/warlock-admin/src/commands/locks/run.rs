@@ -17,8 +17,8 @@ use super::program::Program;
 use super::watchdog::FORWARDED;
 use crate::cli::LockRequest;
 use crate::commands::signals::{Signals, ended_by};
-use crate::output::Output;
 use crate::output::failure::Failure;
+use crate::output::{Output, printable};
 
 /// The program is killed when one part in this many of the TTL is left: dying takes time too.
 const KILL_PARTS: u32 = 20;
@@ -148,6 +148,10 @@ async fn supervise(
                 report = program.feed(&hold, margin) => match report {
                     Some(Report::Ready | Report::Started) => is_started = true,
                     Some(Report::NotStarted(message)) => return Err(io::Error::other(message)),
+                    Some(Report::Outlasting(all)) => {
+                        let object = json!({ "lock": request.name, "waiting_for": all });
+                        output.remark(&waiting_for(&all), &object);
+                    }
                     Some(Report::Survivors(ids)) => {
                         let text = format!("holding the lock while {}", surviving(&ids));
                         output.remark(&text, &json!({ "lock": request.name, "survivors": ids }));
@@ -208,6 +212,12 @@ async fn stopped(guard: &Guard, reason: Loss, usual: Duration) -> Failure {
             .advise("Check what the program left unfinished. It may need a longer --max-hold."),
         _ => Failure::new(ErrorCode::LockLost, message),
     }
+}
+
+fn waiting_for(processes: &[(i32, String)]) -> String {
+    let all = processes.iter().map(|(id, name)| format!("{} ({id})", printable(name)));
+    let all = Vec::from_iter(all).join(", ");
+    format!("the program has ended; holding the lock until its descendants have ended: {all}")
 }
 
 fn surviving(ids: &[i32]) -> String {

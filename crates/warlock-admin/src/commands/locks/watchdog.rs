@@ -8,8 +8,7 @@
 use std::ffi::CStr;
 use std::fs::File;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
@@ -21,6 +20,7 @@ use tokio::time::sleep;
 
 use super::channel::{Channel, Order, Report, now};
 use super::family::{Process, adopt_orphans, descendants, group_of, kill_descendants, own_id};
+use super::start::start;
 use crate::commands::signals::{STOPPING, Signals, ended_by, is_ignored};
 
 /// Differs from the holder's name, so that `killall` and `pkill` miss the watchdog.
@@ -34,8 +34,9 @@ pub(super) const FORWARDED: [Signal; 6] =
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long descendants may outlast a program that was asked to stop.
 const GRACE_AFTER_SIGNAL: Duration = Duration::from_secs(10);
-/// How long they may outlast one that has ended by itself.
-const GRACE_AFTER_EXIT: Duration = Duration::from_secs(2);
+/// How long they outlast one that has ended by itself before they are named, and how many are.
+const QUIET_WAIT: Duration = Duration::from_secs(1);
+const NAMED_MAX: usize = 10;
 /// How long killed processes may take to end before they are reported.
 pub(super) const DYING_MAX: Duration = Duration::from_secs(2);
 /// Pause before descendants are killed again.
@@ -62,9 +63,10 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
     channel.send(&Report::Ready).await;
     let report = match channel.receive::<Order>().await.filter(|it| now() < it.deadline) {
         None => Report::Expired,
-        Some(order) => match Job::start(&order, input) {
-            Err(message) => Report::NotStarted(message),
-            Ok(mut job) => {
+        Some(order) => match start(&order, input).await {
+            Err(error) => Report::NotStarted(error.to_string()),
+            Ok(program) => {
+                let mut job = Job { program, status: None, asked: None };
                 channel.send(&Report::Started).await;
                 let status =
                     job.watch(order.deadline, &mut channel, &mut signals, &mut exits).await;
@@ -85,19 +87,6 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
 }
 
 impl Job {
-    fn start(order: &Order, input: OwnedFd) -> Result<Self, String> {
-        let (program, arguments) = order.command.split_first().ok_or("there is no command")?;
-        let child = Command::new(program)
-            .args(arguments)
-            .env("WARLOCK_LOCK", &order.lock)
-            .env("WARLOCK_TOKEN", order.token.to_string())
-            .envs(order.address.iter().map(|address| ("WARLOCK_ADDR", address)))
-            .stdin(input)
-            .spawn();
-        let child = child.map_err(|error| format!("{}: {error}", program.display()))?;
-        Ok(Self { program: child.id().cast_signed(), status: None, asked: None })
-    }
-
     /// Returns the program's status when no descendant is left or their grace is over. Returns
     /// `None` when the holder is gone or its last deadline has passed.
     async fn watch(
@@ -107,7 +96,7 @@ impl Job {
         signals: &mut Signals,
         exits: &mut unix::Signal,
     ) -> Option<u8> {
-        let mut grace_end = Duration::MAX;
+        let (mut grace_end, mut report_time) = (Duration::MAX, None);
         loop {
             let left = deadline.min(grace_end).saturating_sub(now());
             tokio::select! {
@@ -118,15 +107,32 @@ impl Job {
                 () = yield_now(), if left.is_zero() => {
                     return self.status.filter(|_| grace_end < deadline);
                 }
-                signal = signals.next(), if !left.is_zero() => self.relay(signal),
+                signal = signals.next(), if !left.is_zero() => {
+                    self.relay(signal);
+                    // The signal cuts short the work that the program has left behind.
+                    let is_first_stop = STOPPING.contains(&signal) && grace_end == Duration::MAX;
+                    if self.status == Some(0) && is_first_stop {
+                        self.status = Some(ended_by(signal.as_raw()));
+                    }
+                }
                 _ = exits.recv(), if !left.is_zero() => {
                     if !self.reap() {
                         return self.status;
                     }
-                    if self.status.is_some() && grace_end == Duration::MAX {
-                        grace_end = now() + self.dismiss();
-                    }
                 }
+            }
+            if self.status.is_none() || grace_end < Duration::MAX {
+                continue;
+            }
+            if self.asked.is_some() {
+                self.dismiss();
+                grace_end = now() + GRACE_AFTER_SIGNAL;
+            } else if *report_time.get_or_insert_with(|| now() + QUIET_WAIT) <= now() {
+                report_time = Some(Duration::MAX);
+                let named = descendants(own_id(), &[]).into_iter().take(NAMED_MAX);
+                channel
+                    .send(&Report::Outlasting(named.map(|it| (it.id, it.name())).collect()))
+                    .await;
             }
         }
     }
@@ -154,15 +160,14 @@ impl Job {
         }
     }
 
-    /// Asks what the program has left behind to stop, and returns how long that may take. Processes
-    /// that were just asked are cleaning up, and a second signal would interrupt them.
-    fn dismiss(&self) -> Duration {
+    /// Asks what the program has left behind to stop. Processes that were just asked are cleaning
+    /// up, and a second signal would interrupt them.
+    fn dismiss(&self) {
         let recent = self.asked.as_ref().filter(|(at, _)| at.elapsed() < GRACE_AFTER_SIGNAL);
         for process in descendants(own_id(), recent.map_or(&[], |(_, ids)| ids)) {
             process.signal(Signal::TERM);
             process.signal(Signal::CONT);
         }
-        if self.asked.is_some() { GRACE_AFTER_SIGNAL } else { GRACE_AFTER_EXIT }
     }
 
     /// Kills the descendants until none is left, however long that takes.
