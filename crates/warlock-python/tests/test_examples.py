@@ -81,6 +81,23 @@ def test_redis_py_gets_the_user_and_checks_the_name_of_the_node(
     assert asyncio.run(whoami()) in ("tickets", b"tickets")
 
 
+def test_pools_of_redis_py_get_the_user_and_tls(secured: tuple[Cluster, Path]) -> None:
+    cluster, app = secured
+    port, options = cluster.nodes[1], redis_options(app, pool=redis)
+    pool = redis.ConnectionPool(host="127.0.0.1", port=port, **options)
+    clients = [redis.from_url(f"{it}://127.0.0.1:{port}", **options) for it in ("redis", "rediss")]
+    for client in [*clients, redis.Redis(connection_pool=pool)]:
+        assert client.acl_whoami() in ("tickets", b"tickets")
+        client.connection_pool.disconnect()
+
+    async def whoami() -> object:
+        options = redis_options(app, pool=redis.asyncio)
+        async with redis.asyncio.from_url(f"redis://127.0.0.1:{port}", **options) as it:
+            return await it.acl_whoami()
+
+    assert asyncio.run(whoami()) in ("tickets", b"tickets")
+
+
 def test_redis_py_gets_no_login_that_lacks_a_part_of_the_file(tmp_path: Path) -> None:
     file, login = tmp_path / "credentials", "user = app\npassword = secret\n"
     file.write_text(login)

@@ -6,6 +6,8 @@ import { connect, WarlockError } from '../dist/index.js';
 import { Cluster, eventually, killMaster, PATIENCE_MS, range } from './harness.js';
 import { Relay, size, urlsOf, whole } from './harness.js';
 
+const FENCED = { code: 'FENCED', outcome: 'not-executed' };
+
 let cluster;
 const clients = [];
 
@@ -119,7 +121,8 @@ test('a lock has one holder', async () => {
   assert.equal(await lock.guard('SET', 'result', 'first'), 'OK');
   await lock.release();
   assert.ok((await waiter).token > lock.token);
-  await assert.rejects(lock.guard('SET', 'result', 'late'), { code: 'FENCED' });
+  await assert.rejects(lock.guard('SET', 'result', 'late'), FENCED);
+  await assert.rejects(first.command('LOCK.GUARD', 'job', lock.token, 'DEL', 'result'), FENCED);
   await (await waiter).release();
   const add = async (it) => it.set('sum', Number(await it.get('sum')) + 1);
   const turns = range(10).map((turn) => (turn % 2 ? first : second));
@@ -136,10 +139,26 @@ test('a last command and the release are one step', async () => {
   assert.ok(lock.signal.aborted);
   const forced = await warlock.lock('last', { wait: 0 });
   await warlock.command('LOCK.FORCE', 'last', 'a test');
-  await assert.rejects(count(forced), { code: 'FENCED' });
+  await assert.rejects(count(forced), FENCED);
   await warlock.withLock('last', (it) => it.releaseAfter('LPOP', 'last').catch(() => 'handled'));
   await warlock.withLock('last', (it) => void count(it));
   assert.equal(await warlock.get('last'), '2');
+});
+
+test('close() saves the changes of shared objects, or fails', async (t) => {
+  const warlock = await client();
+  const counter = await warlock.objects.counter('closed');
+  range(5000).forEach(() => counter.increment(1));
+  await warlock.close();
+  assert.equal(await cluster.ask('GET closed'), '5000');
+  const alone = await Cluster.start('--nodes', 1);
+  t.after(() => alone.stop());
+  const stranded = await connect(urlsOf(alone), { timeout: PATIENCE_MS });
+  const set = await stranded.objects.set('closed');
+  await alone.ask('ACL SETUSER default -@write');
+  set.add('lost');
+  await assert.rejects(stranded.close(), { code: 'NOPERM' });
+  await stranded.close();
 });
 
 test('several names are granted together, and a generator is refused', async () => {

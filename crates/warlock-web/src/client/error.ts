@@ -50,6 +50,11 @@ export class WarlockError extends Error {
     return new WarlockError(code, advice, outcome, status);
   }
 
+  /** @internal The same error, for a call that is known to have changed nothing. */
+  unexecuted(): WarlockError {
+    return new WarlockError(this.code, this.detail, 'not-executed', this.status);
+  }
+
   /** Whether another node would refuse the call too. */
   get isPermanent(): boolean {
     return this.status >= 400 && this.status < 500 && ![408, 421, 429].includes(this.status);

@@ -112,8 +112,9 @@ export class Lock {
     // After the longest hold the cluster would still execute it, until the release.
     if (this.session.isOverdue) return Promise.reject(this.signal.reason as WarlockError);
     return this.executor.command(...this.#guarded(words)).catch((error: unknown) => {
-      if (this.#isLoss(error)) this.release().catch(() => undefined);
-      throw error;
+      if (!this.#isLoss(error)) throw error;
+      this.release().catch(() => undefined);
+      throw (error as WarlockError).unexecuted();
     });
   }
 
@@ -122,10 +123,12 @@ export class Lock {
     if (this.session.isOverdue) throw this.signal.reason;
     const commands = [this.#guarded(words), ['LOCK.RELEASE', this.name, this.token]];
     this.session.abort();
-    const replies = this.executor.transaction(commands);
+    const replies = this.executor.transaction(commands).catch((error: unknown) => {
+      throw this.#isLoss(error) ? (error as WarlockError).unexecuted() : error;
+    });
     this.#hasFinished ??= replies.then(
       () => true,
-      (it: unknown) => it instanceof WarlockError && it.outcome === 'executed' && !this.#isLoss(it),
+      (it: unknown) => it instanceof WarlockError && it.outcome === 'executed',
     );
     // Nobody needs to wait for this. If it fails, the session expires.
     this.#hasFinished.then(() => this.session.close()).catch(() => undefined);

@@ -15,6 +15,13 @@ interface Lane {
   usableUntil: number;
 }
 
+/** Whether the guard in front of a command has refused it. A script may call a guard of its own. */
+function isRefusedGuard(body: unknown, { code, detail }: Problem): boolean {
+  const [name, , token] = Array.isArray(body) ? body.map(String) : [];
+  const isGuard = name?.toUpperCase() === 'LOCK.GUARD';
+  return isGuard && code === 'FENCED' && detail.startsWith(`token ${token} `);
+}
+
 export class Once {
   readonly #idle: Lane[] = [];
   readonly #waiting: (() => void)[] = [];
@@ -31,8 +38,9 @@ export class Once {
     if (this.#idle.length > 0) deadline = Date.now() + timeoutMs;
     try {
       const response = await this.#execute(body, deadline);
-      if (response['error']) throw WarlockError.of(response['error'] as Problem, 'executed');
-      return response;
+      const problem = response['error'] as Problem | undefined;
+      if (!problem) return response;
+      throw WarlockError.of(problem, isRefusedGuard(body, problem) ? 'not-executed' : 'executed');
     } finally {
       const next = this.#waiting.shift();
       if (next) next();

@@ -246,9 +246,15 @@ export class Warlock {
   }
 
   /**
-   * Ends all locks, waits, sessions, feeds and objects. Await `saved()` of those first.
+   * Ends all locks, waits, sessions, feeds and objects. It first waits for up to `timeout` until
+   * the changes of shared objects are saved. If some are lost, it ends everything and then fails.
    */
   async close(): Promise<void> {
+    const saving = this.objects.save();
+    await (saving ? saving.finally(() => this.#end()) : this.#end());
+  }
+
+  async #end(): Promise<void> {
     const closed = Promise.all([this.#locker.sessions.close(), this.once.close(CLOSE_MS)]);
     // Long enough to leave a node that hangs.
     const limitMs = CLOSE_MS + Math.min(2 * this.http.hedgeMs, this.http.timeoutMs);

@@ -3,7 +3,7 @@
 import { closedError, WarlockError } from '../client/error.js';
 import type { Http } from '../client/http.js';
 import { Mesh } from '../mesh/mesh.js';
-import { Deferred, isText, onAbort, randomId } from '../util.js';
+import { Deferred, isText, onAbort, pause, randomId } from '../util.js';
 import { Copy, type Surroundings } from './copy.js';
 import { SharedCounter, SharedSet, type Hold } from './handles.js';
 import { Peer, type PeerEvents } from './peer.js';
@@ -88,6 +88,30 @@ export class Objects {
   /** Opens the counter with this key. A key that does not exist is 0. */
   async counter(name: string): Promise<SharedCounter> {
     return new SharedCounter(await this.#open(name, 'counter'));
+  }
+
+  /** @internal Waits until no change would be lost with this client, if it has open objects. */
+  save(): Promise<void> | undefined {
+    const around = this.http.closing.signal.aborted ? undefined : this.#around;
+    return around && this.#save(around);
+  }
+
+  async #save({ store, storage }: Surroundings): Promise<void> {
+    const isKept = await storage.isOpen();
+    if (isKept && !store.isOnline) return;
+    const all = [...this.#copies.values()].map(({ shared }) => shared);
+    const saved = Promise.allSettled(all.filter((it) => it.unsaved > 0).map((it) => it.saved()));
+    const results = await Promise.race([
+      saved,
+      pause(this.http.timeoutMs, this.http.closing.signal),
+    ]);
+    const failed = (results || []).find((it) => it.status === 'rejected');
+    const unsaved = all.reduce((sum, it) => sum + it.unsaved, 0);
+    // What a browser keeps is sent at its next visit.
+    if (isKept && unsaved > 0) return;
+    if (failed) throw failed.reason;
+    const detail = `${unsaved} changes of shared objects were not confirmed before the close`;
+    if (unsaved > 0) throw new WarlockError('unreachable', detail, 'unknown');
   }
 
   async #open(name: string, type: 'set' | 'counter'): Promise<Hold> {

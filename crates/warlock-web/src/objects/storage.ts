@@ -19,6 +19,11 @@ export class Storage {
     this.#opened = isPossible ? open(name).catch(complain) : Promise.resolve(undefined);
   }
 
+  /** Whether it keeps anything. */
+  async isOpen(): Promise<boolean> {
+    return (await this.#opened) !== undefined;
+  }
+
   /** The objects that have unsaved operations. */
   async unsavedObjects(): Promise<string[]> {
     const keys = await this.#read(ENTRIES, (store) => store.getAllKeys());

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from types import ModuleType
 from typing import Any, NamedTuple
 from urllib.parse import unquote, unquote_to_bytes, urlsplit
 
@@ -189,8 +190,11 @@ def read_credentials(source: Source) -> dict[str, str]:
     return parts
 
 
-def redis_options(credentials: File) -> dict[str, Any]:
+def redis_options(credentials: File, *, pool: ModuleType | None = None) -> dict[str, Any]:
     """The login in a credentials file, as arguments of redis-py: `Redis(host, port, **options)`.
+
+    `from_url` and `ConnectionPool` take other arguments for TLS. For them, name the module that
+    they come from: `pool=redis` or `pool=redis.asyncio`.
 
     The file is read once. Its CA turns TLS on, and redis-py trusts it besides those of the system.
     A file with a client certificate raises `ValueError`: redis-py needs that in a file of its own.
@@ -205,7 +209,8 @@ def redis_options(credentials: File) -> dict[str, Any]:
         tls_context(options)  # redis-py would notice a damaged CA only when it connects.
         ca = options.pop("ca").encode("ascii", "ignore").decode()
         # By default, redis-py 5 does not check the name in a certificate.
-        options |= {"ssl": True, "ssl_ca_data": ca, "ssl_check_hostname": True}
+        options |= {"ssl_ca_data": ca, "ssl_check_hostname": True}
+        options |= {"connection_class": pool.SSLConnection} if pool else {"ssl": True}
     return options
 
 
