@@ -16,6 +16,7 @@ mod reset;
 mod samples;
 mod steps;
 mod token;
+mod tools;
 mod transient;
 
 use std::collections::BTreeSet;
@@ -94,9 +95,7 @@ impl Lifecycle {
             let kinds = self.kinds();
             kinds.contains("command part").then_some(()).ok_or_else(|| format!("{kinds:?}"))
         });
-        // Clients end with their node, and tokens with their cluster.
-        let mut lasting = self.unseen.clone();
-        lasting.retain(|kind| !kind.starts_with("client: ") && kind != Token::KIND);
+        let lasting = self.lasting();
         let mut steps = Step::ALL.to_vec();
         while !steps.is_empty() {
             let step = steps.swap_remove(self.draw.below(steps.len()));
@@ -114,6 +113,13 @@ impl Lifecycle {
         assert!(self.unseen.is_empty(), "never seen: {:?}; see bystanders.rs", self.unseen);
         assert!(self.has_woken_all, "no step has kept all blocked and subscribed clients");
         self.generator.assert_all_commands_used();
+    }
+
+    /// The unseen kinds that every step keeps. Clients end with their node, and tokens with their
+    /// cluster.
+    fn lasting(&self) -> BTreeSet<String> {
+        let lasts = |kind: &&String| !kind.starts_with("client: ") && *kind != Token::KIND;
+        self.unseen.iter().filter(lasts).cloned().collect()
     }
 
     /// Writes, does the step, and checks the result. Returns the kinds of state that came through.

@@ -26,6 +26,7 @@ mod rewrite;
 pub(crate) mod source;
 mod spool;
 pub(crate) mod undo;
+pub(crate) mod unfinished;
 mod verify;
 mod writer;
 

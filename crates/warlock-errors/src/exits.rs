@@ -24,7 +24,7 @@ catalogue! {
         Usage = 2 => "See `warlock-admin --help`.",
         /// No node can be reached, or none with a majority for a lock. Nothing was changed.
         CannotConnect = 3 => "Check `--addr`, and that the nodes run.",
-        /// The command timed out, or its outcome is unknown. An import may be incomplete.
+        /// The command timed out or is unfinished, or its outcome is unknown.
         Unknown = 4 => "Check whether it took effect before you repeat it.",
         /// `check`: A voter or a link has a problem, but the node can be stopped.
         Degraded = 5 => "Find the problem with `warlock-admin status`.",
@@ -34,9 +34,9 @@ catalogue! {
         NoMaster = 7 => "Start the nodes that are down.",
         /// `check`: The cluster rejects writes. Too few nodes have free space or working disks.
         RejectsWrites = 8 => "Free space, or repair the disks.",
-        /// `import`: Something was skipped.
-        ImportIncomplete = 9 => "The summary lists what was skipped and why.",
-        /// `import`: Verification found differences.
+        /// `import`, `export`, `undo`, `force-unlock`: Something was left out.
+        LeftOut = 9 => "The summary lists what was left out and why.",
+        /// `import`: The source has changed meanwhile, or verification found differences.
         ImportDiffers = 10 => "The summary lists the differences.",
         /// `lock`: Others held the lock for all of `--wait`. The program did not run.
         LockBusy = 11 => "Retry, or raise `--wait`.",

@@ -58,7 +58,7 @@ pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement, Terms};
 pub use cluster::disaster::{Survivor, lineage_after, restore};
 pub use cluster::dropped::{Dropped, Excerpt};
 pub use cluster::error::{Reach, RecoveryError};
-pub use cluster::flushed::Flushed;
+pub use cluster::flushed::{Flushed, Removed};
 pub use cluster::history::{History, LoggedCommand};
 pub use cluster::operator::admission::Credential;
 pub use cluster::operator::changes::{JoinReply, JoinRequest};

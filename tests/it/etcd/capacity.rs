@@ -70,7 +70,9 @@ fn status_metrics_verify_and_export_count_the_keys() {
     await_output(&["status"], "etcd revision 5: 3 keys, 1 lease, 1 watch,");
     await_output(&["backup", &backup, "--overwrite"], "3 etcd keys");
     await_output(&["verify", &backup], "3 etcd keys");
-    await_output(&["export", &export, "--overwrite"], "3 etcd keys");
+    let partial = operate(node, &["export", &export]);
+    let is_named = String::from_utf8_lossy(&partial.stdout).contains("3 etcd keys");
+    assert!(is_named && partial.status.code() == Some(9), "{partial:?}");
 
     let session = command(node, "SESSION.LIST");
     command(node, &format!("SESSION.CLOSE {}", session.trim_matches(['[', ']'])));

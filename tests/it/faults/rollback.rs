@@ -5,7 +5,7 @@ use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
 use warlock_support::needs;
-use warlock_tests::{Client, Cluster, Node, Process, Programs, admin, eventually};
+use warlock_tests::{Client, Cluster, Node, Process, Programs, admin, done, eventually, refused};
 
 /// A deadline in the year 2100.
 const DEADLINE: &str = "4102444800000";
@@ -183,6 +183,26 @@ fn a_flush_is_undone_after_writes_snapshots_and_a_restart() {
         assert_eq!(start(node).text(&["GET", "page"]), "secret");
         assert!(token(node, "web2") > dropped);
     });
+}
+
+#[test]
+fn an_undo_evicts_only_with_consent() {
+    let cluster = Cluster::builder().nodes(1).set("backend.memory_max", "8000000").start();
+    let (node, mut client) = (cluster.node(1), cluster.node(1).connect());
+    client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"]);
+    let fill = "for i = 1, 500 do redis.call('SET', ARGV[1] .. i, string.rep('x', 10000)) end";
+    client.ok(&["EVAL", fill, "0", "old:"]);
+    client.ok(&["FLUSHALL"]);
+    client.ok(&["EVAL", fill, "0", "new:"]);
+    let slot = eventually("the flush is kept", || {
+        let reach = node.status()?["rollback"].take();
+        reach["flushes"][0]["slot"].as_u64().ok_or_else(|| reach.to_string())
+    });
+    let (slot, settings) = (slot.to_string(), node.settings.to_str().unwrap());
+    let words = ["undo", &slot, "--yes", "--config", settings];
+    assert_says(&refused(node, &words), &["the keys need about", "--evict"]);
+    assert_eq!(client.text(&["DBSIZE"]), "500");
+    assert_says(&done(node, &[&words[..], &["--evict"]].concat()), &["500 keys copied back"]);
 }
 
 /// The command needs more memory than the node, or its backing Redis, may allocate.

@@ -62,7 +62,7 @@ fn every_type_arrives_by_every_way_and_differences_are_found() {
         redis.run(setting);
         client.ok(&["FLUSHALL"]);
         let (code, summary) = import(&cluster, &[&url, "--verify"]);
-        assert_eq!((code, &summary["method"]), (0, &method.into()), "{summary}");
+        assert_eq!((code, &summary["method"]), (9, &method.into()), "{summary}");
         assert_eq!(reasons(&summary["skipped"]), ["pending_deleted 1 stream"]);
         assert!(summary["keys"] == 17 && summary["verified"]["equal"] == true, "{summary}");
     }
@@ -86,7 +86,7 @@ fn every_type_arrives_by_every_way_and_differences_are_found() {
     assert_eq!(code, 10);
     let (code, summary) = import(&cluster, &[&url, "--replace", "--verify"]);
     assert_eq!(reasons(&summary["verified"]["differences"]), ["extra 1 more"]);
-    assert_eq!(code, 0);
+    assert_eq!(code, 9);
 }
 
 #[test]
@@ -253,4 +253,41 @@ fn no_import_ends_well_after_either_side_has_become_unfit() {
     client.ok(&["CONFIG", "SET", "maxmemory-policy", "noeviction"]);
     redis.run("REPLICAOF 127.0.0.1 1");
     assert!(refused(cluster.node(1), &["import", &redis.url, "--replace"]).contains("cut off"));
+}
+
+#[test]
+fn a_scan_beside_a_writer_says_that_the_source_has_changed() {
+    needs!("redis-server");
+    let cluster = Cluster::start();
+    let mut redis = Redis::start(&cluster, &[]);
+    redis.run("DEBUG POPULATE 30000");
+    let mut command = Command::new(admin());
+    command.args(["--addr", &cluster.node(1).client.to_string(), "import", &redis.url, "--scan"]);
+    let mut scan = Process::start(&mut command, &redis.directory.join("import.log"));
+    while scan.is_running() {
+        redis.run("RENAME key:0 moved; RENAME moved key:0");
+    }
+    let finished = scan.finish();
+    assert!(finished.code == Some(10) && finished.log.contains("has changed"), "{}", finished.log);
+}
+
+#[test]
+fn a_killed_import_is_reported_until_the_cluster_is_emptied() {
+    needs!("redis-server");
+    let cluster = Cluster::start();
+    let mut redis = Redis::start(&cluster, &[]);
+    redis.run("SET session me EX 600");
+    let (node, follower) = (cluster.node(2), level(&cluster, &redis, &[]));
+    let backup = redis.directory.join("backup");
+    assert_eq!(operate(node, &["backup", backup.to_str().unwrap()]).status.code(), Some(4));
+    follower.kill();
+    let await_status = |start: &str, part: &str| {
+        eventually(start, || {
+            let status = String::from_utf8(operate(node, &["status"]).stdout).unwrap();
+            (status.starts_with(start) && status.contains(part)).then_some(()).ok_or(status)
+        });
+    };
+    await_status("degraded", "import");
+    node.connect().ok(&["FLUSHALL"]);
+    await_status("healthy", "");
 }

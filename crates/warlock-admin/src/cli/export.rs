@@ -17,8 +17,8 @@ pub(crate) struct Export {
     /// Replace the file if it exists, or the keys and function libraries that the server has too.
     #[arg(long, alias = "replace")]
     pub(crate) overwrite: bool,
-    /// The oldest server that is to load the file. The default is redis-7.2. A running server
-    /// tells its own version.
+    /// The oldest server that is to load the file. Without it, the format is redis-7.2, and data
+    /// that this format cannot hold is refused. A running server tells its own version.
     #[arg(long = "for", value_name = "SERVER", ignore_case = true)]
     pub(crate) server: Option<Server>,
     /// Convert this backup, or - for standard input, without contacting a node.

@@ -100,7 +100,8 @@ Examples:
 pub(super) fn with_exits(text: &str, command: &str, first: &str) -> String {
     let rows = AdminExit::ALL.iter().filter_map(|(_, exit)| {
         let (only, cause) = exit.cause.split_once("`: ").unwrap_or((command, exit.cause));
-        only.contains(command).then(|| format!("\n  {:<3}  {cause}", exit.code))
+        let is_meant = only.split(", ").any(|it| it.trim_matches('`') == command);
+        is_meant.then(|| format!("\n  {:<3}  {cause}", exit.code))
     });
     format!("{text}\n\nExit status:\n  {first}{}", rows.collect::<String>())
 }

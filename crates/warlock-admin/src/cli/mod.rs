@@ -35,7 +35,7 @@ use self::security::{CertAction, SecureAction};
 #[derive(Debug, Parser)]
 #[command(name = "warlock-admin", version = env!("VERSION_AND_COMMIT"))]
 #[command(after_help = with_exits(help::MAIN, "warlock-admin", "0    Success. For statuses \
-    above 4, see the help of check, import and lock."))]
+    above 4, see the help of the subcommand."))]
 #[command(disable_help_flag = true)]
 #[command(arg = Arg::new("help").long("help").global(true).action(ArgAction::Help)
     .display_order(100).help("Print help. -h alone prints a summary"))]
@@ -360,7 +360,8 @@ pub(crate) enum Action {
     ///
     /// A second process rebuilds the old state with the node's backend, and needs as much memory as
     /// that state took. The keys then wait in TMPDIR.
-    #[command(after_help = undo::EXAMPLES)]
+    #[command(after_help = with_exits(undo::EXAMPLES, "undo", "0    Every selected key is back, or \
+        has expired."))]
     Undo(undo::Undo),
     /// Import an RDB file, an AOF, or the data of a running Redis, Valkey or etcd.
     ///
@@ -377,8 +378,8 @@ pub(crate) enum Action {
     ///
     /// The file is one consistent state, with every write that was acknowledged before the command
     /// started. The summary lists what Redis cannot hold, such as native locks. Without a master,
-    /// the file has the data of the node at --addr, and the exit status is 7.
-    #[command(after_help = help::EXPORT)]
+    /// the file has the data of the node at --addr.
+    #[command(after_help = with_exits(help::EXPORT, "export", "0    All keys were exported."))]
     Export(export::Export),
     #[command(flatten)]
     Locks(LockAction),
@@ -465,10 +466,10 @@ pub(crate) enum LockAction {
     /// Run a program while holding a lock.
     ///
     /// Signals are forwarded to the program and its descendants. The lock is released when the last
-    /// of them has ended: those that outlast the program get SIGTERM, and later SIGKILL. If the
-    /// lock cannot be renewed, all get SIGTERM, and SIGKILL a fifth of the TTL later, before
-    /// another client can get the lock. They get SIGKILL at once if the lock is force-released, or
-    /// if warlock-admin is killed.
+    /// of them has ended. After a signal to stop, those that outlast the program get SIGKILL within
+    /// 10 seconds. If the lock cannot be renewed, all get SIGTERM, and SIGKILL a fifth of the TTL
+    /// later, before another client can get the lock. They get SIGKILL at once if the lock is
+    /// force-released, or if warlock-admin is killed.
     #[command(after_help = with_exits(help::LOCK, "lock", "The program's status, or 128 plus the \
         signal that ended it. Otherwise:"))]
     Lock(LockRequest),
@@ -497,6 +498,9 @@ pub(crate) enum LockAction {
     /// Run a program for `lock`, and kill it when the input ends or its last deadline passes.
     #[command(hide = true)]
     LockWatch,
+    /// Become the program of `lock-watch`, and die with that process.
+    #[command(hide = true)]
+    LockStart,
 }
 
 #[derive(Debug, Args)]

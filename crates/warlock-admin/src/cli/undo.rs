@@ -20,10 +20,13 @@ pub(crate) struct Undo {
     /// Only the keys that match, such as 'shop:*'.
     #[arg(long = "match", value_name = "PATTERN", requires = "slot", value_parser = pattern)]
     pub(crate) pattern: Option<Box<Pattern>>,
-    /// If a key exists, put its old value under this text followed by its name.
+    /// If a key has another value now, put its old value under this text followed by its name.
     #[arg(long, value_name = "TEXT", requires = "slot")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) prefix: Option<String>,
+    /// Let a cache evict other keys to make room.
+    #[arg(long, requires = "slot")]
+    pub(crate) evict: bool,
     /// Do not ask for confirmation.
     #[arg(long, requires = "slot")]
     pub(crate) yes: bool,

@@ -17,6 +17,9 @@ const VOTERS_MAX: usize = 7;
 
 const SILENT: &str = "it gives this machine no answer at";
 
+const KILLED_IMPORT: &str = "an import was killed, so keys are missing and TTLs may be wrong: run \
+    `warlock-admin exec FLUSHALL`, and import again";
+
 /// The state of a cluster, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -35,6 +38,8 @@ pub(crate) struct Survey {
     asked: u16,
     status: Status,
     others: Vec<(u16, Status)>,
+    /// The data is that of an import that was killed.
+    pub(crate) has_killed_import: bool,
 }
 
 impl Survey {
@@ -73,7 +78,7 @@ impl Survey {
             status.limits.extend(report.limits.iter().filter(|it| it.node.is_some()).cloned());
         }
         status.certificates.sort_by_key(|it| it.node);
-        Self { asked, status, others }
+        Self { asked, status, others, has_killed_import: false }
     }
 
     /// Notes a node that could not be asked, because its certificate was refused.
@@ -135,6 +140,7 @@ impl Survey {
                 Health::Degraded
             }
             Some(_) if self.status.limits.iter().any(|it| it.full) => Health::Degraded,
+            Some(_) if self.has_killed_import => Health::Degraded,
             Some(_) => Health::Healthy,
         }
     }
@@ -171,6 +177,7 @@ impl Survey {
             .extend(self.uncertified().iter().map(|it| format!("renew the certificate of n{it}")));
         let full = self.status.limits.iter().filter(|it| it.full);
         problems.extend(full.map(|it| format!("{} is reached", printable(&it.title()))));
+        problems.extend(self.has_killed_import.then(|| KILLED_IMPORT.to_owned()));
         if let Some(found) = self.short_lease() {
             problems.push(found.reason.clone());
             // A voter that is too far away answers, but may be no help in an election.

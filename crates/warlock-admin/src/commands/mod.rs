@@ -34,7 +34,6 @@ use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 use warlock_terminal::manual::{completions, write_pages};
 
-use self::backup::Order;
 use self::membership::Change;
 use crate::cli::enrol::Join;
 use crate::cli::export::Export;
@@ -109,7 +108,7 @@ const fn uses_cluster(action: &Action) -> bool {
             | Action::Export(Export { from: Some(_), .. })
             | Action::Completions { .. }
             | Action::Man { .. }
-            | Action::Locks(LockAction::LockWatch)
+            | Action::Locks(LockAction::LockWatch | LockAction::LockStart)
     )
 }
 
@@ -149,9 +148,9 @@ async fn dispatch(
     }
     let change = |operator, consent: &Consent| Change::new(operator, *consent, output);
     match action {
-        Action::Status => return status::status(&client, output).await,
+        Action::Status => return status::status(&client, login, output).await,
         &Action::Check { node, can_stop } => {
-            return status::check(&client, node, can_stop, output).await;
+            return status::check(&client, login, node, can_stop, output).await;
         }
         Action::Members => status::members(&client, output).await?,
         Action::Usage => usage::usage(&client, output).await?,
@@ -181,20 +180,19 @@ async fn dispatch(
             change(operator, consent).run(&["PROMOTE", &node.to_string()]).await?;
         }
         Action::Readdress { moves, consent, .. } => {
-            change(operator, consent).readdress_all(moves, arguments).await?;
+            return change(operator, consent).readdress_all(moves, arguments).await;
         }
         Action::TransferMaster { node } => transfer::transfer(operator, *node, output).await?,
         Action::Priority(request) => placement::priority(*request, &operator, output).await?,
         Action::Quota { action } => quota::quota(action.as_ref(), &operator, output).await?,
         Action::LocalReads(action) => placement::local_reads(*action, &operator, output).await?,
         &Action::Backup { ref file, overwrite, keep } => {
-            let order = Order { name: file, overwrite, dialect: None, from: None, keep };
-            return backup::backup(&client, order, output).await;
+            return backup::backup(&client, &login, (file, overwrite), keep, output).await;
         }
-        Action::Export(export) => return backup::export(&client, export, output).await,
+        Action::Export(export) => return backup::export(&client, &login, export, output).await,
         Action::Verify { file } => backup::verify(file, output)?,
         Action::Import(request) => return import(arguments, login, request, output).await,
-        Action::Undo(request) => undo::undo(request, &client, login, output).await?,
+        Action::Undo(request) => return undo::undo(request, &client, login, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,
         Action::Watch(request) => watch::watch(request, arguments.timeout, &client, output).await?,
         Action::Feeds => watch::feeds(&client, output).await?,

@@ -6,6 +6,7 @@ use comfy_table::{Attribute, Cell, CellAlignment, Color};
 use serde::Serialize;
 use serde_json::json;
 use warlock_client::Client;
+use warlock_client::internal::Login;
 use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::status::{
     EtcdStatus, FeedStatus, MembershipFacts, MemoryStatus, Role, State, Trouble,
@@ -14,10 +15,11 @@ use warlock_node::status::{
 use super::undo::flushes;
 use super::upgrade::Progress;
 use super::{lease, placement, usage};
-use crate::cluster::health::Health;
+use crate::cluster::health::{Health, Survey};
 use crate::cluster::query::describe;
 use crate::cluster::status::{Node, Status};
 use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
+use crate::import::unfinished::Unfinished;
 use crate::output::failure::Failure;
 use crate::output::{Output, bytes, counted, known, render};
 
@@ -39,9 +41,24 @@ struct Members<'a> {
     nodes: &'a [Node],
 }
 
+/// Surveys the nodes, and looks at the data if the cluster serves.
+async fn examine(client: &Client, login: Login) -> Result<(MembershipFacts, Survey), Failure> {
+    let client = ready_node(client).await?;
+    let (membership, mut survey) = survey(&client, SETTLING_MAX).await?;
+    let status = survey.status();
+    survey.has_killed_import = status.master.is_some()
+        && status.unready.is_none()
+        && Unfinished::find(&client, &login).await == Some(Unfinished::Killed);
+    Ok((membership, survey))
+}
+
 /// Shows a verdict, a line about the cluster, and a table of its nodes.
-pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode, Failure> {
-    let (membership, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
+pub(super) async fn status(
+    client: &Client,
+    login: Login,
+    output: &Output,
+) -> Result<ExitCode, Failure> {
+    let (membership, survey) = examine(client, login).await?;
     let (health, verdict, status) = (survey.health(), survey.verdict(), survey.status());
     let Status { cluster, view, master, nodes, .. } = status;
     let master = master.map(|id| format!(", master n{id}")).unwrap_or_default();
@@ -97,12 +114,13 @@ pub(super) async fn members(client: &Client, output: &Output) -> Result<(), Fail
 /// default is the node that is asked.
 pub(super) async fn check(
     client: &Client,
+    login: Login,
     node: Option<u16>,
     is_only_about_stop: bool,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let asked = describe::<MembershipFacts>(client, "MEMBERSHIP").await?.node;
-    let (membership, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
+    let (membership, survey) = examine(client, login).await?;
     let node = node.unwrap_or(asked);
     if node != asked && survey.status().node(node).is_none() {
         let failure = Failure::new(ErrorCode::InvalidUsage, format!("n{node} is no member"));

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::json;
 use warlock_client::Client;
 use warlock_client::internal::Login;
-use warlock_errors::ErrorCode;
+use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::status::FlushStatus;
 
 use super::security::acts;
@@ -19,17 +19,25 @@ use crate::cli::undo::Undo;
 use crate::cluster::query::warlock;
 use crate::cluster::status::Node;
 use crate::cluster::survey::{SETTLING_MAX, survey};
-use crate::import::undo::{Census, Copy, Named, Selection, Tally};
+use crate::import::undo::{Census, Copy, Named, Room, Selection, Tally};
 use crate::machine::{Machine, warlockd};
 use crate::output::failure::Failure;
-use crate::output::{Output, counted, printable};
+use crate::output::{Output, bytes, counted, printable};
 
 /// Time between two reports of the progress on a terminal, and in a log.
 const PROGRESS_APART: Duration = Duration::from_millis(200);
 const LINES_APART: Duration = Duration::from_secs(5);
 
-/// The newest flushes that are listed from the audit trail.
-const OTHERS_MAX: usize = 10;
+/// The data from before a flush, as `warlockd flushed` describes it.
+struct Rebuilt {
+    /// In the format RDB.
+    file: File,
+    /// The databases that the flush has emptied, and the memory that they took.
+    databases: Vec<u8>,
+    bytes: u64,
+    /// What the file lacks.
+    left_out: Option<String>,
+}
 
 /// A flush, and the nodes that have kept it. Its JSON form is a public interface.
 #[derive(Serialize)]
@@ -62,22 +70,21 @@ pub(super) async fn undo(
     client: &Client,
     login: Login,
     output: &Output,
-) -> Result<(), Failure> {
+) -> Result<ExitCode, Failure> {
     let (membership, survey) = survey(client, SETTLING_MAX).await?;
     let (nodes, flushes) = (&survey.status().nodes, flushes(&survey.status().nodes));
     let Some(slot) = request.slot else {
         list(&flushes, &acts(client).await.unwrap_or_default(), output);
-        return Ok(());
+        return Ok(ExitCode::SUCCESS);
     };
     let listed = flushes.iter().find(|it| it.flush.slot == slot).map(|it| it.flush);
     let rebuilt = rebuild(request, slot, &membership.cluster_id.unwrap_or_default(), output);
-    let (file, databases) = match (rebuilt, listed) {
-        (Ok((file, _)), Some(flush)) => (file, flush.databases.clone()),
-        (Ok((file, databases)), None) if !databases.is_empty() => (file, databases),
+    let Rebuilt { file, databases, bytes, left_out } = match (rebuilt, listed) {
+        (Ok(rebuilt), _) if !rebuilt.databases.is_empty() => rebuilt,
         (Err(failure), Some(_)) => return Err(failure),
-        (rebuilt, None) => {
+        (rebuilt, _) => {
             let why = rebuilt.err().map(|it| format!(": {}", it.message)).unwrap_or_default();
-            let message = format!("no flush in slot {slot} was found{why}");
+            let message = format!("no flush of a key was found in slot {slot}{why}");
             let next =
                 "`warlock-admin undo` lists the slots. For an older flush, restore a backup.";
             return Err(Failure::new(ErrorCode::InvalidUsage, message).advise(next));
@@ -86,6 +93,8 @@ pub(super) async fn undo(
     let selection = Selection {
         slot,
         databases: &databases,
+        flushed_bytes: bytes,
+        may_evict: request.evict,
         pattern: request.pattern.as_deref(),
         prefix: request.prefix.as_deref(),
         takes_payloads: !nodes
@@ -99,6 +108,7 @@ pub(super) async fn undo(
     output.progress_end();
     let finished = format!("undo of slot {slot} is finished");
     let is_repeated = acts(client).await?.iter().any(|it| it.1.contains(&finished));
+    require_room(request, &census)?;
     confirm(request, listed, &census, is_repeated, output)?;
     let note = async |text| client.call(&warlock("AUDIT").arg("NOTE").arg(text)).await;
     note(format!("undo of slot {slot} begins, for {}", counted(census.keys, "key"))).await?;
@@ -112,37 +122,63 @@ pub(super) async fn undo(
     note(format!("{finished}: {} copied", counted(tally.copied + tally.under_prefix, "key")))
         .await?;
     copy.conclude()?;
-    output.show(&tally, &report(&tally, request.prefix.as_deref().unwrap_or_default()));
-    Ok(())
+    let (mut object, mut text) = (json!(tally), report(&tally, request.prefix.as_deref()));
+    if let Some(what) = &left_out {
+        object["left_out"] = json!(what);
+        text += &format!("left out: {what}\n");
+    }
+    output.show(&object, &text);
+    let is_whole = tally.left_out() == 0 && left_out.is_none();
+    Ok(if is_whole { 0 } else { AdminExit::LeftOut.code() }.into())
+}
+
+/// Refuses a copy that would fill the cluster, or evict keys without consent.
+fn require_room(request: &Undo, census: &Census) -> Result<(), Failure> {
+    let Some(Room { bytes: free, evicts }) = census.room else { return Ok(()) };
+    if census.bytes <= free || (evicts && request.evict) {
+        return Ok(());
+    }
+    let message = format!(
+        "the keys need about {}, and {} are free; nothing was changed",
+        bytes(census.bytes),
+        bytes(free)
+    );
+    Err(Failure::new(ErrorCode::OutOfMemory, message).advise(match evicts {
+        true => "Raise the memory limit, select keys with --match, or evict others with --evict.",
+        false => "Raise the memory limit, delete keys, or select fewer with --match.",
+    }))
 }
 
 /// Of the flushes of a database between two snapshots, nodes report only the largest. The audit
 /// trail has the others.
 fn list(flushes: &[Kept<'_>], acts: &[(u64, String)], output: &Output) {
-    let Some(first) = flushes.first() else {
+    if flushes.is_empty() {
         return output.show(&json!({ "flushes": [], "others": [] }), "no flush can be undone\n");
-    };
+    }
     let is_listed = |slot: u64| flushes.iter().any(|it| it.flush.slot == slot);
     let others = acts.iter().filter(|it| it.1.starts_with("FLUSH") && !is_listed(it.0));
-    let others = Vec::from_iter(others.filter(|it| it.0 > first.flush.slot).rev().take(OTHERS_MAX));
+    let is_kept = |slot: u64| {
+        let mut reaches = flushes.iter().map(|it| it.flush.reach.unwrap_or([it.flush.slot, slot]));
+        reaches.any(|[first, last]| (first..=last).contains(&slot))
+    };
+    let others = Vec::from_iter(others.filter(|it| is_kept(it.0)));
     let mut lines = BTreeMap::from_iter(flushes.iter().map(|it| (it.flush.slot, it.to_string())));
     lines.extend(
         others.iter().map(|(slot, act)| (*slot, format!("slot {slot} {}", printable(act)))),
     );
     let text = String::from_iter(lines.into_values().map(|it| it + "\n"))
         + "\nOn one of these nodes, run `sudo warlock-admin undo SLOT`.\n";
-    let others = Vec::from_iter(others.iter().rev().map(|it| it.0));
+    let others = Vec::from_iter(others.iter().map(|it| it.0));
     output.show(&json!({ "flushes": flushes, "others": others }), &text);
 }
 
-/// Has `warlockd` write the data from before the flush into a temporary RDB file. Also returns the
-/// databases that the log shows as flushed.
+/// Has `warlockd` write the data from before the flush into a temporary RDB file.
 fn rebuild(
     request: &Undo,
     slot: u64,
     cluster_id: &str,
     output: &Output,
-) -> Result<(File, Vec<u8>), Failure> {
+) -> Result<Rebuilt, Failure> {
     let failed = |why: &dyn fmt::Display| {
         let message = format!("cannot read the data before the flush: {why}");
         Failure::new(ErrorCode::DataDirUnusable, message).advise(
@@ -163,7 +199,7 @@ fn rebuild(
     output.progress("reading the data before the flush");
     let mut child =
         file.try_clone().and_then(|it| command.stdout(it).spawn()).map_err(|it| failed(&it))?;
-    let (mut last, mut databases) = (None, Vec::new());
+    let (mut last, mut databases, mut bytes, mut left_out) = (None, Vec::new(), 0, None);
     for line in child
         .stderr
         .take()
@@ -172,7 +208,8 @@ fn rebuild(
     {
         let line = line.trim_start_matches("warlockd: ");
         match line.split_once(": ") {
-            Some(("database", "all")) => databases.extend(0..=u8::MAX),
+            Some(("bytes", number)) => bytes = number.parse().unwrap_or(0),
+            Some(("left out", text)) => left_out = Some(text.to_owned()),
             Some(("database", number)) => databases.extend(number.parse::<u8>()),
             Some(("warning", text)) => output.remark(line, &json!({ "warning": text })),
             Some(("replaying the log", _)) => output.remark(line, &json!({ "progress": line })),
@@ -181,7 +218,7 @@ fn rebuild(
     }
     output.progress_end();
     match child.wait().map_err(|it| failed(&it))? {
-        status if status.success() => Ok((file, databases)),
+        status if status.success() => Ok(Rebuilt { file, databases, bytes, left_out }),
         status => Err(failed(&last.unwrap_or_else(|| status.to_string()))),
     }
 }
@@ -193,17 +230,19 @@ fn confirm(
     is_repeated: bool,
     output: &Output,
 ) -> Result<(), Failure> {
-    let Census { keys, locks, existing, is_resumed, is_restarted } = census;
+    let Census { keys, missing, locks, existing, room, is_resumed, is_restarted, .. } = census;
     let more = if *is_resumed { " more, after an interrupted run" } else { "" };
     let mut text = flush.map(|it| format!("{it}.\n")).unwrap_or_default();
-    text += &format!("To copy back: {}{more}.\n", counted(keys - existing.count, "key"));
+    text += &format!("To copy back: {}{more}.\n", counted(*missing, "key"));
+    let free = room.map(|it| format!(" of the {} that are free", bytes(it.bytes)));
+    text += &format!("Memory: about {}{}.\n", bytes(census.bytes), free.unwrap_or_default());
     if existing.count > 0 {
         let old = match &request.prefix {
             Some(prefix) => format!("Their old values go under the prefix {prefix:?}"),
             None => "--prefix would put their old values beside them".to_owned(),
         };
         text += &format!(
-            "Existing keys, which stay as they are: {}. {old}.\n{}",
+            "Keys with another value, which stay as they are: {}. {old}.\n{}",
             existing.count,
             listed(existing)
         );
@@ -226,6 +265,7 @@ fn confirm(
     }
     let object = json!({
         "keys": keys,
+        "bytes": census.bytes,
         "locks": locks,
         "existing": existing,
         "resumed": is_resumed,
@@ -240,13 +280,22 @@ fn confirm(
     Err(unconfirmed.advise(next))
 }
 
-fn report(tally: &Tally, prefix: &str) -> String {
-    let Tally { copied, under_prefix, existing, expired, unknown } = tally;
+fn report(tally: &Tally, prefix: Option<&str>) -> String {
+    let Tally { copied, existing, session_keys, pending_deleted, .. } = tally;
+    let prefix = prefix.unwrap_or_default();
+    let named = |keys: &Named, text: &str| (keys.count, format!("{text}:\n{}", listed(keys)));
     let others = [
-        (*under_prefix, format!("existed, and the old value is under the prefix {prefix:?}\n")),
-        (*expired, "had expired\n".to_owned()),
-        (*unknown, "copied unless they existed: a node failed before it replied\n".to_owned()),
-        (existing.count, format!("existed, and stayed unchanged:\n{}", listed(existing))),
+        (tally.unchanged, "had the old value already\n".to_owned()),
+        (
+            tally.under_prefix,
+            format!("existed, and the old value is under the prefix {prefix:?}\n"),
+        ),
+        (tally.expired, "had expired\n".to_owned()),
+        (tally.unknown, "may be left out: a node failed, and the value differs now\n".to_owned()),
+        (tally.left_out_earlier, "left out by the interrupted run\n".to_owned()),
+        named(existing, "existed with another value, and stayed unchanged"),
+        named(session_keys, "of a session left out; only its owner can set it again"),
+        named(pending_deleted, "copied without the pending entries of deleted messages"),
     ];
     let others = others.into_iter().filter(|it| it.0 > 0);
     let others = others.map(|(count, text)| format!("{} {text}", counted(count, "key")));

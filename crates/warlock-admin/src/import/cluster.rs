@@ -30,6 +30,8 @@ pub(super) struct Cluster {
     /// The first is the node in use.
     addresses: Vec<String>,
     connection: Option<Connection>,
+    /// What `CLIENT LIST` shows for each connection.
+    client_name: Option<&'static [u8]>,
     timeout: Duration,
 }
 
@@ -87,6 +89,7 @@ impl Cluster {
                         members,
                         addresses,
                         connection: Some(connection),
+                        client_name: None,
                         timeout,
                     });
                 }
@@ -121,6 +124,21 @@ impl Cluster {
         status["cluster"] == self.name && members(&status) == self.members
     }
 
+    /// Gives all further connections this name, if the user may.
+    pub(super) fn name_client(&mut self, name: &'static [u8]) {
+        (self.client_name, self.connection) = (Some(name), None);
+    }
+
+    /// Whether a member that responds shows a client with this name.
+    pub(super) fn has_client(&self, name: &[u8]) -> bool {
+        let field = [b"name=", name].concat();
+        [&self.addresses[0]].into_iter().chain(&self.members).any(|address| {
+            let greeted = connect(address, &self.login, self.timeout).ok();
+            let list = greeted.and_then(|mut it| it.connection.call(&[b"CLIENT", b"LIST"]).ok());
+            list.is_some_and(|it| bytes(&it).split(u8::is_ascii_whitespace).any(|it| it == field))
+        })
+    }
+
     /// The address of the node in use.
     pub(super) fn address(&self) -> &str {
         &self.addresses[0]
@@ -153,8 +171,11 @@ impl Cluster {
     }
 
     fn reconnect(&mut self) -> Result<Connection, AttemptError> {
-        let Greeted { connection, identity, .. } =
+        let Greeted { mut connection, identity, .. } =
             connect(self.address(), &self.login, self.timeout)?;
+        if let Some(name) = self.client_name {
+            connection.call(&[b"CLIENT", b"SETNAME", name])?;
+        }
         if !self.identity.has_cluster() {
             self.identity = identity;
         } else if !self.identity.shares_cluster(&identity) {

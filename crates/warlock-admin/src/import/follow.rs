@@ -28,6 +28,7 @@ pub(super) struct Follower<'a> {
     pub(super) writer: &'a mut Writer,
     pub(super) deadlines: &'a mut HeldDeadlines,
     pub(super) libraries: &'a Libraries,
+    pub(super) progress: &'a Progress,
     /// Writes that were repeated.
     pub(super) writes: &'a mut u64,
     /// The cluster may hold keys of others, or of other shards.
@@ -49,8 +50,8 @@ impl Follower<'_> {
         &mut self,
         streams: &mut [Stream],
         sources: &mut [Source],
-        progress: &Progress,
     ) -> Result<(), Failure> {
+        let progress = self.progress;
         let mut offsets = || sources.iter_mut().map(Source::offset).collect::<Result<Vec<_>, _>>();
         let (mut goals, mut asked) = (offsets()?, Instant::now());
         let mut is_level = false;
@@ -77,12 +78,12 @@ impl Follower<'_> {
     }
 
     /// Repeats the commands of files.
-    pub(super) fn replay(&mut self, files: &Files, progress: &Progress) -> Result<(), Failure> {
+    pub(super) fn replay(&mut self, files: &Files) -> Result<(), Failure> {
         files.read_commands(|database, unit| {
             self.repeat_unit(database, unit)?;
             if self.writer.fills(1) {
                 self.writer.flush()?;
-                progress.follow(Phase::Replaying, *self.writes, 0);
+                self.progress.follow(Phase::Replaying, *self.writes, 0);
             }
             Ok(())
         })
@@ -130,6 +131,10 @@ impl Follower<'_> {
                 *self.writes += 1;
                 return Ok(());
             }
+            b"XCFGSET" | b"XIDMPRECORD" => {
+                self.note_producers(*selected, first);
+                return Ok(());
+            }
             b"PUBLISH" | b"SPUBLISH" | b"SCRIPT" => Purpose::Message,
             b"PEXPIREAT" | b"PERSIST" => Purpose::Renewal,
             _ => Purpose::Write,
@@ -148,11 +153,48 @@ impl Follower<'_> {
             // Its condition was met in the source, and would be misled by a deadline that is held.
             words.truncate(3);
         }
+        if words[0] == b"XADD" && remove_producer(&mut words) {
+            self.note_producers(database, &words[1]);
+        }
         self.deadlines.adapt(&mut words);
         self.writer.push(database, purpose, words.iter().map(Vec::as_slice));
         *self.writes += u64::from(purpose != Purpose::Message);
         Ok(())
     }
+
+    /// Warns at the first one, so that the operator learns of it before the cut-over.
+    fn note_producers(&mut self, database: u64, key: &[u8]) {
+        if self.writer.skipped.all(|reason, _| reason != Reason::Producers) {
+            self.progress.warn(
+                "an application uses XADD with IDMP. Its entries are imported, but Warlock refuses \
+                 that option: change the application before the cut-over",
+            );
+        }
+        self.writer.skipped.note(Reason::Producers, "", database, key);
+    }
+}
+
+/// Removes `IDMP` or `IDMPAUTO` from an `XADD`, and returns whether it had one. The source passes
+/// on only the commands that have added an entry.
+fn remove_producer(words: &mut Vec<Vec<u8>>) -> bool {
+    let mut place = 2;
+    while let Some(word) = words.get(place).map(|it| it.to_ascii_uppercase()) {
+        let length = match &word[..] {
+            b"IDMP" => 3,
+            b"IDMPAUTO" | b"LIMIT" => 2,
+            b"MAXLEN" | b"MINID" => {
+                2 + usize::from(words.get(place + 1).is_some_and(|it| it == b"~" || it == b"="))
+            }
+            b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
+            _ => break,
+        };
+        if word.starts_with(b"IDMP") && place + length < words.len() {
+            words.drain(place..place + length);
+            return true;
+        }
+        place += length;
+    }
+    false
 }
 
 impl Stream {
@@ -169,4 +211,18 @@ pub(super) fn sweeps(name: &[u8]) -> bool {
 /// Bytes that the streams lack to reach their goals.
 fn behind(streams: &[Stream], goals: &[u64]) -> u64 {
     streams.iter().zip(goals).map(|(stream, goal)| goal.saturating_sub(stream.offset)).sum()
+}
+
+#[cfg(test)]
+#[test]
+fn only_the_option_of_a_producer_is_removed() {
+    for (line, rest) in [
+        ("XADD s IDMP shop m1 5-0 f v", "XADD s 5-0 f v"),
+        ("XADD s MAXLEN ~ 5 LIMIT 9 idmpauto shop 5-0 f v", "XADD s MAXLEN ~ 5 LIMIT 9 5-0 f v"),
+        ("XADD IDMP MINID 1 5-0 IDMP v a b", "XADD IDMP MINID 1 5-0 IDMP v a b"),
+    ] {
+        let mut words = Vec::from_iter(line.split(' ').map(|it| it.as_bytes().to_vec()));
+        assert_eq!(remove_producer(&mut words), line != rest);
+        assert_eq!(words.join(&b' '), rest.as_bytes());
+    }
 }

@@ -21,7 +21,7 @@ use super::load::Loader;
 use super::preflight::{refuse_if_evicting, refuse_unless_fit};
 use super::progress::{Phase, Progress};
 use super::report::Report;
-use super::source::scan::scan;
+use super::source::scan::{WriteCount, scan};
 use super::source::servers::Servers;
 use super::source::users::Users;
 use super::source::{Replication, Side, Source, line, names_server};
@@ -54,7 +54,16 @@ pub(super) fn run(
     let ahead_ms = cluster.clock_ahead_ms()?.unwrap_or(0);
     let libraries = Libraries::of(&mut cluster, options.replace)?;
     let (writer, deadlines) = (Writer::new(cluster)?, HeldDeadlines::new(false, 0));
-    let mut job = Job { writer, deadlines, libraries, users: None, ahead_ms, progress, report };
+    let mut job = Job {
+        writer,
+        deadlines,
+        libraries,
+        users: None,
+        scanned: Vec::new(),
+        ahead_ms,
+        progress,
+        report,
+    };
     if let Some(servers) = &mut servers {
         servers.confirm()?;
         servers.sources.iter_mut().try_for_each(|source| job.inspect(source))?;
@@ -82,7 +91,9 @@ pub(super) fn run(
             .and_then(|()| refuse_if_evicting(&mut job.writer.cluster));
         job.finish(copied)?;
     }
-    if let Some(servers) = servers.as_mut().filter(|_| options.verify || options.verify_only) {
+    let Some(servers) = &mut servers else { return Ok(()) };
+    let is_judged = job.judge_scans(&mut servers.sources);
+    if options.verify || options.verify_only || !is_judged {
         let (sources, cluster) = (&mut servers.sources, &mut job.writer.cluster);
         job.report.verified = Some(verify::compare(sources, cluster, options, progress)?);
     }
@@ -94,6 +105,8 @@ struct Job<'a> {
     deadlines: HeldDeadlines,
     libraries: Libraries,
     users: Option<Users>,
+    /// The address of each server that was read key by key, and its writes before that.
+    scanned: Vec<(String, Option<WriteCount>)>,
     /// The offset of the cluster's wall clock from this machine's.
     ahead_ms: i64,
     progress: &'a Progress,
@@ -142,8 +155,7 @@ impl Job<'_> {
             clear_named_keys(files, &mut self.writer)?;
         }
         self.copy("file", |loader| files.read_copy(&mut |event| loader.visit(event)))?;
-        let progress = self.progress;
-        self.follower(false).replay(files, progress)
+        self.follower(false).replay(files)
     }
 
     /// Copies one server after another, and then follows all at once if that is wanted.
@@ -156,8 +168,7 @@ impl Job<'_> {
         }
         self.copy_users(sources)?;
         if options.follow {
-            let (progress, is_shared) = (self.progress, options.replace || sources.len() > 1);
-            self.follower(is_shared).follow(&mut streams, sources, progress)?;
+            self.follower(options.replace || sources.len() > 1).follow(&mut streams, sources)?;
             self.copy_users(sources)?;
             if began.elapsed() > Duration::from_millis(NEAR_MS) {
                 self.warn(
@@ -209,14 +220,24 @@ impl Job<'_> {
                 });
             }
             Some(Replication::Refused(reason)) => self.warn(format!(
-                "the source refuses PSYNC ({reason}), so it is read key by key: what is written \
-                 meanwhile may be missed"
+                "the source refuses PSYNC ({reason}), so it is read key by key: nothing may \
+                 write to it meanwhile"
             )),
             None => {}
         }
         self.begin(keys)?;
+        self.scanned.push((source.address.clone(), WriteCount::of(source)));
         let ahead_ms = self.ahead_ms;
         self.copy("scan", |loader| scan(source, ahead_ms, loader)).map(|()| None)
+    }
+
+    /// Records whether a scanned server has changed. Returns false if only a comparison can tell.
+    fn judge_scans(&mut self, sources: &mut [Source]) -> bool {
+        let verdicts = Vec::from_iter(self.scanned.iter().map(|(address, before)| {
+            before.as_ref()?.has_grown(sources.iter_mut().find(|it| it.address == *address)?)
+        }));
+        self.report.source_changed = verdicts.contains(&Some(true));
+        self.report.source_changed || !verdicts.contains(&None)
     }
 
     /// Loads the copy of a full resynchronisation. Returns the database of the writes after it.
@@ -263,8 +284,8 @@ impl Job<'_> {
     }
 
     const fn follower(&mut self, is_shared: bool) -> Follower<'_> {
-        let Self { writer, deadlines, libraries, report, .. } = self;
-        Follower { writer, deadlines, libraries, writes: &mut report.writes, is_shared }
+        let Self { writer, deadlines, libraries, progress, report, .. } = self;
+        Follower { writer, deadlines, libraries, progress, writes: &mut report.writes, is_shared }
     }
 
     /// Leaves the cluster with its true deadlines and without the marker, as far as it can.
@@ -282,6 +303,7 @@ impl Job<'_> {
                  when it resumes: restart it if it still hangs, otherwise compare with \
                  --verify-only"
             ));
+            self.report.silent_nodes.push(address);
         }
         if self.writer.unanswered > 0 {
             self.warn(format!(

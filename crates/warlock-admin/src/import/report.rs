@@ -25,6 +25,10 @@ pub(super) struct Report {
     /// Users that were copied, if that was asked for.
     pub(super) users: Option<u64>,
     pub(super) skipped: Tally,
+    /// The source was written to while it was read key by key.
+    pub(super) source_changed: bool,
+    /// Nodes that hung, and may still write strings of the copy again.
+    pub(super) silent_nodes: Vec<String>,
     pub(super) warnings: Vec<String>,
     pub(super) verified: Option<Comparison>,
 }
@@ -113,7 +117,6 @@ impl Reason {
             Self::Expired
                 | Self::ModuleState
                 | Self::Producers
-                | Self::PendingDeleted
                 | Self::MessageRefused
                 | Self::RuleLacking
                 | Self::Extra
@@ -214,12 +217,16 @@ impl Report {
                 text += &format!("{} copied\n", counted(users, "user"));
             }
             text += match skipped.is_empty() {
-                true if !is_complete => "",
+                true if !is_complete || self.source_changed => "",
                 true if keys + writes == 0 => "the source holds no keys\n",
                 true => "nothing was skipped\n",
                 false => "skipped:\n",
             };
             text += &skipped.lines();
+            if self.source_changed {
+                text += "the source has changed during the scan, so keys may be missing, stale or \
+                         doubled: stop its writers, empty the cluster, and import again\n";
+            }
         }
         if let Some(Comparison { keys, equal, differences }) = &self.verified {
             let verdict = match (*equal, differences.is_empty()) {
@@ -237,12 +244,12 @@ impl Report {
     }
 
     pub(super) fn exit_code(&self) -> ExitCode {
-        match &self.verified {
-            _ if self.skipped.has_losses() => ExitCode::from(AdminExit::ImportIncomplete.code()),
-            Some(comparison) if !comparison.equal => {
-                ExitCode::from(AdminExit::ImportDiffers.code())
-            }
-            _ => ExitCode::SUCCESS,
-        }
+        let differs = self.source_changed || self.verified.as_ref().is_some_and(|it| !it.equal);
+        ExitCode::from(match () {
+            () if !self.silent_nodes.is_empty() => AdminExit::Unknown.code(),
+            () if self.skipped.has_losses() && !self.source_changed => AdminExit::LeftOut.code(),
+            () if differs => AdminExit::ImportDiffers.code(),
+            () => 0,
+        })
     }
 }

@@ -3,69 +3,93 @@
 //! A [`Marker`] records with each transaction how many keys are done, so that a later run resumes.
 
 mod batch;
+mod compare;
+mod keys;
 
 use std::fs::File;
-use std::io::{BufReader, Seek as _};
 use std::time::Duration;
 
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
 use warlock_client::internal::Login;
-use warlock_node::{ExportOptions, Pattern};
-use warlock_rdb::{Piece, read_pieces};
+use warlock_node::Pattern;
 use warlock_resp::Value;
 
-use self::batch::Batch;
+use self::batch::{Batch, Position};
+use self::compare::{Found, find};
+use self::keys::{Key, Keys};
 use super::cluster::Cluster;
-use super::connection::{Requests, bytes};
+use super::connection::bytes;
 use super::endpoint::Endpoint as _;
-use super::limits::{EXAMPLE_LENGTH, PIPELINE_COMMANDS};
+use super::limits::{BATCH_COMMANDS, BATCH_LENGTH, EXAMPLE_LENGTH};
 use super::marker::Marker;
-use super::{now_ms, read_failed};
+use super::now_ms;
 use crate::output::failure::Failure;
 
 /// Keys that a summary names.
 const NAMED_MAX: usize = 20;
 
-/// The type of a string in a payload, and the longest payload that looks like the token of a lock.
-const STRING: u8 = 0;
-const TOKEN_PAYLOAD_MAX: usize = 128;
-
 /// Which keys of the file are copied, and how.
 pub(crate) struct Selection<'a> {
     pub(crate) slot: u64,
     pub(crate) databases: &'a [u8],
+    /// The memory that all keys of those databases took.
+    pub(crate) flushed_bytes: u64,
     pub(crate) pattern: Option<&'a Pattern>,
-    /// Precedes the name of a key that exists.
+    /// Precedes the name of a key that has another value now.
     pub(crate) prefix: Option<&'a str>,
     /// Whether the backend reads the payloads of the file.
     pub(crate) takes_payloads: bool,
+    /// Whether other keys may be evicted to make room.
+    pub(crate) may_evict: bool,
 }
 
 /// What a copy would do.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
-    /// The keys that are still to be copied, and have not expired.
-    pub(crate) keys: u64,
+    /// The keys that are still to be copied under their own names.
+    pub(crate) missing: u64,
     /// Those of them that look like the locks of Redis libraries.
     pub(crate) locks: u64,
+    /// The keys that have another value now.
     pub(crate) existing: Named,
+    /// The keys that are still to be looked at, and have not expired.
+    pub(crate) keys: u64,
+    /// An estimate of the memory that the copies take.
+    pub(crate) bytes: u64,
+    pub(crate) room: Option<Room>,
     /// Whether an interrupted run is resumed, or cannot be because it had other keys.
     pub(crate) is_resumed: bool,
     pub(crate) is_restarted: bool,
+}
+
+/// What is left of the memory limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    pub(crate) bytes: u64,
+    /// Whether the cluster evicts keys at the limit.
+    pub(crate) evicts: bool,
 }
 
 /// What a copy has done. Its JSON form is a public interface.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Tally {
     pub(crate) copied: u64,
-    /// Keys that exist, and whose old value is now under the prefix.
+    /// Keys that had their old value already.
+    pub(crate) unchanged: u64,
+    /// Keys that have another value, and whose old one is now under the prefix.
     pub(crate) under_prefix: u64,
-    /// Keys that exist, and whose old value was not copied.
+    /// Keys that have another value, and whose old one was not copied.
     pub(crate) existing: Named,
     pub(crate) expired: u64,
-    /// Keys that were copied unless they existed. A node failed before it replied.
+    /// Keys that lack their old value after a node failed before it replied. They existed, or were
+    /// copied and have been changed since.
     pub(crate) unknown: u64,
+    /// Keys of sessions, which only their owners can set again.
+    pub(crate) session_keys: Named,
+    /// Streams that were copied without the pending entries of their deleted messages.
+    pub(crate) pending_deleted: Named,
+    /// What the summary of an interrupted run would have named as left out.
+    pub(crate) left_out_earlier: u64,
 }
 
 /// A number of keys, and the first names.
@@ -75,23 +99,28 @@ pub(crate) struct Named {
     pub(crate) examples: Vec<String>,
 }
 
-/// A key of the file.
-struct Key {
-    database: u64,
-    name: Vec<u8>,
-    deadline_ms: Option<u64>,
-    payload: Vec<u8>,
+/// What the census has decided about a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Plan {
+    Copy,
+    CopyUnderPrefix,
+    Unchanged,
+    UnderPrefix,
+    Taken,
+    Expired,
+    OfSession,
 }
 
 pub(crate) struct Copy<'a> {
     cluster: Cluster,
     marker: Marker,
     selection: Selection<'a>,
-    file: File,
-    /// Identifies the selected keys and their order.
+    keys: Keys,
     fingerprint: String,
-    /// How many of them an earlier run has done.
-    first: u64,
+    /// How far an earlier run has come.
+    start: Position,
+    /// For each key after that.
+    plans: Vec<Plan>,
 }
 
 impl<'a> Copy<'a> {
@@ -101,127 +130,157 @@ impl<'a> Copy<'a> {
         selection: Selection<'a>,
         file: File,
     ) -> Result<Self, Failure> {
+        let keys = Keys::of(file, &selection)?;
         let mut cluster = Cluster::find(addresses, login, timeout)?;
         let mut marker = Marker::new(format!("warlock-admin:undo:{}", selection.slot).as_bytes());
         marker.held = marker.watch(&mut cluster)?;
-        let mut names = Sha256::new();
-        selection.visit(&file, 0, |_, key| {
-            names.update(
-                [&key.database.to_le_bytes()[..], &key.name.len().to_le_bytes(), &key.name]
-                    .concat(),
-            );
-            Ok(())
-        })?;
-        let fingerprint = hex::encode(&names.finalize()[..8]);
-        let held = String::from_utf8_lossy(bytes(&marker.held));
-        let done =
-            held.strip_prefix(&fingerprint).and_then(|it| it.split(' ').nth(1)?.parse().ok());
-        Ok(Self { first: done.unwrap_or(0), cluster, marker, selection, file, fingerprint })
+        let (fingerprint, held) =
+            (keys.fingerprint(), String::from_utf8_lossy(bytes(&marker.held)));
+        let start = held.strip_prefix(&fingerprint).and_then(Position::parse).unwrap_or_default();
+        Ok(Self { cluster, marker, selection, keys, fingerprint, start, plans: Vec::new() })
     }
 
     /// Looks up the keys, and changes nothing. `progress` gets the number of keys so far.
     pub(crate) fn census(&mut self, mut progress: impl FnMut(u64)) -> Result<Census, Failure> {
         let is_resumed = bytes(&self.marker.held).starts_with(self.fingerprint.as_bytes());
         let is_restarted = !is_resumed && self.marker.held != Value::Null;
-        let (mut census, now_ms) =
-            (Census { is_resumed, is_restarted, ..Census::default() }, now_ms());
-        let mut names: Vec<(u64, Vec<u8>)> = Vec::new();
-        let mut look_up = |names: &mut Vec<(u64, Vec<u8>)>, existing: &mut Named| {
-            let Some(&(database, _)) = names.first() else { return Ok(()) };
-            let mut requests = Requests::default();
-            names.iter().for_each(|(_, name)| requests.push(&[b"EXISTS", name]));
-            let found = names.drain(..).zip(self.cluster.read(database, &requests)?);
-            found
-                .filter(|it| it.1 == Value::Integer(1))
-                .for_each(|((_, it), _)| existing.add(database, &it));
-            Ok::<_, Failure>(())
-        };
-        self.selection.visit(&self.file, self.first, |_, key| {
-            if names.len() >= PIPELINE_COMMANDS
-                || names.first().is_some_and(|it| it.0 != key.database)
+        let (mut census, mut length) =
+            (Census { is_resumed, is_restarted, ..Census::default() }, 0);
+        let mut keys = self.keys.after(self.start.keys).peekable();
+        while let Some(first) = keys.next().transpose()? {
+            let (database, mut page_length, mut page) = (first.database, 0, vec![first]);
+            while page.len() < BATCH_COMMANDS
+                && page_length < BATCH_LENGTH
+                && let Some(key) =
+                    keys.next_if(|it| it.as_ref().is_ok_and(|it| it.database == database))
             {
-                look_up(&mut names, &mut census.existing)?;
-                progress(census.keys);
+                page.push(key.inspect(|it| page_length += it.length())?);
             }
-            if !key.has_expired(now_ms) {
-                census.keys += 1;
-                census.locks += u64::from(key.looks_like_lock());
-                names.push((key.database, key.name));
+            let plans = plan(&mut self.cluster, self.selection.prefix, &page)?;
+            for (key, plan) in page.iter().zip(plans) {
+                census.count(key, plan);
+                length += if matches!(plan, Plan::Copy | Plan::CopyUnderPrefix) {
+                    key.length()
+                } else {
+                    0
+                };
+                self.plans.push(plan);
             }
-            Ok(())
-        })?;
-        look_up(&mut names, &mut census.existing).map(|()| census)
+            progress(census.keys);
+        }
+        census.bytes = self.footprint().of(length);
+        // A backing Redis has a limit of its own.
+        census.room = Room::of(&mut self.cluster)?.filter(|_| self.selection.takes_payloads);
+        Ok(census)
     }
 
-    /// Copies the keys. `progress` gets the number of keys that this run has done.
+    /// Copies the keys, as the census has planned. `progress` gets the number of keys so far.
     pub(crate) fn run(&mut self, mut progress: impl FnMut(u64)) -> Result<Tally, Failure> {
-        let mut batch = Batch::new(
-            &mut self.cluster,
-            &mut self.marker,
-            &self.selection,
-            &self.fingerprint,
-            self.first,
-        );
-        self.selection.visit(&self.file, self.first, |number, key| {
-            progress(number - self.first);
-            batch.add(&key)
-        })?;
-        batch.finish()
+        let evicts = Room::of(&mut self.cluster)?.is_some_and(|it| it.evicts);
+        let guard = (evicts && !self.selection.may_evict).then(|| self.footprint());
+        let Self { cluster, marker, selection, keys, fingerprint, start, plans } = self;
+        let mut batch = Batch::new(cluster, marker, selection, fingerprint, *start, guard);
+        let added =
+            (0..).zip(keys.after(start.keys).zip(plans)).try_for_each(|(done, (key, plan))| {
+                progress(done);
+                batch.add(key?, *plan)
+            });
+        batch.finish(added)
     }
 
     /// Removes the record of the progress.
     pub(crate) fn conclude(mut self) -> Result<(), Failure> {
-        self.marker.remove(&mut self.cluster)
+        if self.marker.held == Value::Null { Ok(()) } else { self.marker.remove(&mut self.cluster) }
+    }
+
+    fn footprint(&self) -> Footprint {
+        let length = self.keys.flushed_length.max(1);
+        Footprint { bytes: self.selection.flushed_bytes.max(length), length }
     }
 }
 
-impl Selection<'_> {
-    /// Shows `each` the selected keys with their numbers, from `first` on.
-    fn visit(
-        &self,
-        mut file: &File,
-        first: u64,
-        mut each: impl FnMut(u64, Key) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        file.rewind().map_err(|error| read_failed(&error))?;
-        let mut numbers = 0..;
-        read_pieces(&mut BufReader::new(file), ExportOptions::COMPLETE.dialect, &mut |piece| {
-            let Piece::Key { database, key: name, deadline_ms, payload } = piece else {
-                return Ok(());
+/// Decides about keys of one database.
+fn plan(cluster: &mut Cluster, prefix: Option<&str>, keys: &[Key]) -> Result<Vec<Plan>, Failure> {
+    let now_ms = now_ms();
+    let judge = |(key, found): (&Key, Found)| match found {
+        _ if key.is_of_session() => Plan::OfSession,
+        _ if key.has_expired(now_ms) => Plan::Expired,
+        Found::Nothing => Plan::Copy,
+        Found::Same => Plan::Unchanged,
+        Found::Other => Plan::Taken,
+    };
+    let found = find(cluster, "", &Vec::from_iter(keys))?;
+    let mut plans = Vec::from_iter(keys.iter().zip(found).map(judge));
+    if let Some(prefix) = prefix {
+        let (taken, plans): (Vec<_>, Vec<_>) =
+            keys.iter().zip(&mut plans).filter(|(_, plan)| **plan == Plan::Taken).unzip();
+        for (plan, found) in plans.into_iter().zip(find(cluster, prefix, &taken)?) {
+            *plan = match found {
+                Found::Nothing => Plan::CopyUnderPrefix,
+                Found::Same => Plan::UnderPrefix,
+                Found::Other => Plan::Taken,
             };
-            let is_selected = self.databases.iter().any(|it| u64::from(*it) == database)
-                && self.pattern.is_none_or(|it| it.matches(&name))
-                && !name.starts_with(b"warlock-admin:");
-            match is_selected.then(|| numbers.next()).flatten().filter(|it| *it >= first) {
-                Some(number) => each(number, Key { database, name, deadline_ms, payload }),
-                None => Ok(()),
+        }
+    }
+    Ok(plans)
+}
+
+/// The `bytes` of memory that keys with this `length` of names and payloads took.
+#[derive(Clone, Copy)]
+struct Footprint {
+    bytes: u64,
+    length: u64,
+}
+
+impl Footprint {
+    fn of(self, length: usize) -> u64 {
+        let bytes = length as u128 * u128::from(self.bytes) / u128::from(self.length);
+        bytes.try_into().unwrap_or(u64::MAX)
+    }
+}
+
+impl Room {
+    /// `None` for a cluster without a limit.
+    fn of(cluster: &mut Cluster) -> Result<Option<Self>, Failure> {
+        let info = cluster.info("memory")?;
+        let field = |name: &str| info.iter().find(|it| it.0 == name).map_or("", |it| &it.1);
+        let [most, used] = ["maxmemory", "used_memory"].map(|it| field(it).parse().unwrap_or(0));
+        let evicts = field("maxmemory_policy") != "noeviction";
+        Ok((most > 0).then_some(Self { bytes: u64::saturating_sub(most, used), evicts }))
+    }
+}
+
+impl Census {
+    fn count(&mut self, key: &Key, plan: Plan) {
+        self.keys += u64::from(plan != Plan::Expired);
+        match plan {
+            Plan::Copy => {
+                self.missing += 1;
+                self.locks += u64::from(key.looks_like_lock());
             }
-        })
-    }
-}
-
-impl Key {
-    fn has_expired(&self, now_ms: u64) -> bool {
-        self.deadline_ms.is_some_and(|it| it <= now_ms)
-    }
-
-    /// A short string with a deadline, or a key with a deadline that is called a lock.
-    fn looks_like_lock(&self) -> bool {
-        let is_token = self.payload[0] == STRING && self.payload.len() <= TOKEN_PAYLOAD_MAX;
-        let is_called = || self.name.windows(4).any(|it| it.eq_ignore_ascii_case(b"lock"));
-        self.deadline_ms.is_some() && (is_token || is_called())
-    }
-}
-
-impl Named {
-    fn add(&mut self, database: u64, name: &[u8]) {
-        self.count += 1;
-        if self.examples.len() < NAMED_MAX {
-            self.examples.push(shown(database, name));
+            Plan::CopyUnderPrefix | Plan::UnderPrefix | Plan::Taken => self.existing.add(key),
+            Plan::Unchanged | Plan::Expired | Plan::OfSession => {}
         }
     }
 }
 
-fn shown(database: u64, name: &[u8]) -> String {
+impl Tally {
+    /// The number of keys that are not as they were before the flush.
+    pub(crate) const fn left_out(&self) -> u64 {
+        let named = self.existing.count + self.session_keys.count + self.pending_deleted.count;
+        named + self.unknown + self.left_out_earlier
+    }
+}
+
+impl Named {
+    fn add(&mut self, key: &Key) {
+        self.count += 1;
+        if self.examples.len() < NAMED_MAX {
+            self.examples.push(shown(key));
+        }
+    }
+}
+
+fn shown(Key { database, name, .. }: &Key) -> String {
     format!("\"{}\" in database {database}", name[..name.len().min(EXAMPLE_LENGTH)].escape_ascii())
 }

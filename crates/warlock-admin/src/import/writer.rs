@@ -22,7 +22,7 @@ use super::marker::{MARKER_DATABASE, Marker, Outcome, refuse_full};
 use super::report::{Reason, Tally};
 use crate::output::failure::Failure;
 
-/// The marker, which is there as long as an import runs.
+/// The marker, which is there until an import has finished. Its connection has the same name.
 pub(super) const MARKER: &[u8] = b"warlock-admin:import";
 
 /// Batches commands and executes them.
@@ -73,6 +73,7 @@ struct Entry {
 
 impl Writer {
     pub(super) fn new(mut cluster: Cluster) -> Result<Self, Failure> {
+        cluster.name_client(MARKER);
         let limit = cluster.call(&[b"CONFIG", b"GET", b"proto-max-bulk-len"])?;
         let limit = items(&limit).get(1).and_then(|limit| parse(bytes(limit)));
         Ok(Self {

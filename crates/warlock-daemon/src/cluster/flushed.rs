@@ -44,15 +44,15 @@ pub(crate) fn export(
         }
     });
     let flushed = flushed.map_err(|error| format!("data_dir = {path}: {error}"))?;
-    match &flushed.command {
-        Some(flush) if flush.command == "FLUSHALL" => report("database: all"),
-        Some(flush) => report(&format!("database: {}", flush.db.unwrap_or(0))),
-        None => {}
-    }
-    if !flushed.is_exact {
+    if flushed.is_enclosed {
         report("warning: writes of the script or transaction that has flushed do not return");
     }
+    if flushed.lacks_writes {
+        report("left out: the writes between the flushes or scripts of this slot");
+    }
     let mut out = BufWriter::new(out);
-    flushed.export(&mut SpooledTempFile::new(0), &mut out)?;
+    let removed = flushed.export(&mut SpooledTempFile::new(0), &mut out)?;
+    removed.databases.iter().for_each(|number| report(&format!("database: {number}")));
+    report(&format!("bytes: {}", removed.bytes));
     Ok(out.flush()?)
 }

@@ -153,8 +153,14 @@ impl Machine {
 
     /// Applies a decided batch (P5) for which no client waits.
     pub fn replay(&mut self, slot: Slot, batch: Batch) {
-        self.go_on(&Decided { slot, batch, tickets: Vec::new(), chunks: Vec::new() }, None);
+        self.replay_for_outcome(slot, batch);
+    }
+
+    pub(crate) fn replay_for_outcome(&mut self, slot: Slot, batch: Batch) -> BatchOutcome {
+        let decided = Decided { slot, batch, tickets: Vec::new(), chunks: Vec::new() };
+        let outcome = self.go_on(&decided, None);
         self.delivery.answers.clear();
+        outcome.expect("a batch without a limit of fuel is applied whole")
     }
 
     fn go_on(&mut self, decided: &Decided, fuel: Option<u64>) -> Option<BatchOutcome> {

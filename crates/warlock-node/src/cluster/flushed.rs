@@ -1,12 +1,13 @@
 //! Computes the state before a flush from the files of a node that may be running.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::iter;
 
 use warlock_paxos::{Batch, LogTime, Slot};
 use warlock_resp::RequestSpans;
 use warlock_store::entry::Entries;
-use warlock_store::{ExportOptions, Outline, Scratch};
+use warlock_store::{ExportOptions, Impact, Outline, Scratch};
 use warlock_wal::{Disk, Snapshots, UndoFiles, WalError};
 
 use crate::apply::machine::Machine;
@@ -19,10 +20,28 @@ use crate::cluster::recovery::state::{next_chunk, restore};
 #[derive(Debug)]
 pub struct Flushed {
     machine: Machine,
-    /// Whether it has the commands that precede the flush in its own slot and transaction.
-    pub is_exact: bool,
-    /// The flush, unless a script has called it.
-    pub command: Option<Outline>,
+    /// The entries of its slot that are not applied yet, and the slot in which they follow.
+    rest: (Slot, Batch),
+    /// Whether the flush is a part of a script or a transaction, whose writes the state lacks.
+    pub is_enclosed: bool,
+    /// Whether it lacks the writes of other entries, which a later flush of the slot may remove.
+    pub lacks_writes: bool,
+}
+
+/// What the flushes of one slot have removed.
+#[derive(Debug)]
+pub struct Removed {
+    /// The databases that lost keys.
+    pub databases: BTreeSet<u8>,
+    /// The memory that became free.
+    pub bytes: u64,
+}
+
+/// An entry of a batch.
+struct Entry {
+    /// The index of its proposal, and its offset there.
+    place: (usize, usize),
+    commands: Vec<Outline>,
 }
 
 impl Flushed {
@@ -52,11 +71,7 @@ impl Flushed {
                 return Err(RecoveryError::Outdated(feature_version, options.feature_version));
             }
             if next == slot {
-                let Some((before, mut entry)) = before_flush(&batch) else {
-                    return Ok(Self { machine, is_exact: false, command: None });
-                };
-                machine.replay(slot, before);
-                return Ok(Self { machine, is_exact: entry.len() == 1, command: entry.pop() });
+                return Ok(Self::within(machine, slot, batch));
             }
             machine.replay(next, batch);
             progress(slot.distance_from(next));
@@ -64,36 +79,66 @@ impl Flushed {
         Err(lacks("a part of the log before that flush"))
     }
 
-    /// Writes the state as an RDB file.
-    pub fn export(mut self, scratch: &mut dyn Scratch, out: &mut dyn Write) -> io::Result<()> {
-        let options = ExportOptions::COMPLETE;
-        let mut stream = self.machine.applier().snapshot();
-        let mut chunks = iter::from_fn(|| {
+    /// Applies the entries of the batch that precede its first flush. The log does not show which
+    /// script has flushed, so without a plain flush any script may have.
+    fn within(mut machine: Machine, slot: Slot, batch: Batch) -> Self {
+        let entries = entries_of(&batch);
+        let is_plain = entries.iter().flat_map(|it| &it.commands).any(is_flush);
+        let may_flush = |it: &Outline| is_flush(it) || (!is_plain && it.impact == Impact::Script);
+        let flushes = |entry: &Entry| entry.commands.iter().any(may_flush);
+        let (Some(first), Some(last)) =
+            (entries.iter().position(flushes), entries.iter().rposition(flushes))
+        else {
+            return Self { machine, rest: (slot, batch), is_enclosed: false, lacks_writes: false };
+        };
+        let writes = |it: &Outline| {
+            matches!(it.impact, Impact::KeyLock | Impact::Script | Impact::Write) && !is_flush(it)
+        };
+        let lacks_writes = entries[first..last].iter().flat_map(|it| &it.commands).any(writes);
+        let is_enclosed = entries[first..=last]
+            .iter()
+            .any(|entry| flushes(entry) && !entry.commands.first().is_some_and(is_flush));
+        let (index, offset) = entries[first].place;
+        let (mut before, mut rest) = (batch.proposals(), batch.proposals().split_off(index));
+        rest[0].commands = before[index].commands.split_off(offset);
+        before.truncate(index + usize::from(offset > 0));
+        machine.replay(slot, Batch::new(batch.stamp(), &before));
+        let rest = (slot.next(), Batch::new(batch.stamp(), &rest));
+        Self { machine, rest, is_enclosed, lacks_writes }
+    }
+
+    /// Writes the state as an RDB file. Then it applies the flushes, to see what they remove.
+    pub fn export(self, scratch: &mut dyn Scratch, out: &mut dyn Write) -> io::Result<Removed> {
+        let Self { mut machine, rest: (slot, rest), .. } = self;
+        let mut stream = machine.applier().snapshot();
+        let mut chunks = iter::from_fn(move || {
             let chunk = next_chunk(&mut stream).transpose()?;
             Some(chunk.map(Vec::from).map_err(|error| io::Error::other(error.to_string())))
         });
-        warlock_store::export(&mut chunks, options, scratch, out).map(drop)
+        warlock_store::export(&mut chunks, ExportOptions::UNDO, scratch, out)?;
+        drop(chunks);
+        let used_bytes = machine.applier().used_bytes();
+        let emptied = machine.replay_for_outcome(slot, rest).emptied;
+        Ok(Removed {
+            databases: emptied.into_iter().map(|(database, _)| database).collect(),
+            bytes: used_bytes.saturating_sub(machine.applier().used_bytes()),
+        })
     }
 }
 
-/// The part of a batch before the entry with its first flush, and the commands of that entry up to
-/// the flush.
-fn before_flush(batch: &Batch) -> Option<(Batch, Vec<Outline>)> {
-    let (mut proposals, mut spans) = (batch.proposals(), RequestSpans::default());
-    let (index, length, entry) = proposals.iter().enumerate().find_map(|(index, proposal)| {
+fn is_flush(outline: &Outline) -> bool {
+    ["FLUSHALL", "FLUSHDB"].contains(&outline.command.as_str())
+}
+
+fn entries_of(batch: &Batch) -> Vec<Entry> {
+    let (mut all, mut spans) = (Vec::new(), RequestSpans::default());
+    for (index, proposal) in batch.proposals().iter().enumerate() {
         let mut entries = Entries::new(&proposal.commands);
         loop {
-            let length = proposal.commands.len() - entries.rest().len();
-            let (head, request) = entries.next(&mut spans)?.ok()?;
-            let is_flush = |it: &Outline| ["FLUSHALL", "FLUSHDB"].contains(&it.command.as_str());
-            let mut entry = Outline::of_entry(head, request);
-            if let Some(place) = entry.iter().position(is_flush) {
-                entry.truncate(place + 1);
-                return Some((index, length, entry));
-            }
+            let place = (index, proposal.commands.len() - entries.rest().len());
+            let Some(Ok((head, request))) = entries.next(&mut spans) else { break };
+            all.push(Entry { place, commands: Outline::of_entry(head, request) });
         }
-    })?;
-    proposals[index].commands.truncate(length);
-    proposals.truncate(index + usize::from(length > 0));
-    Some((Batch::new(batch.stamp(), &proposals), entry))
+    }
+    all
 }

@@ -32,6 +32,9 @@ pub struct FlushStatus {
     pub databases: Vec<u8>,
     /// How many keys they lost.
     pub keys: u64,
+    /// The first and the last slot in which other flushes can be undone with the same files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reach: Option<[u64; 2]>,
 }
 
 impl FlushStatus {
@@ -47,7 +50,11 @@ impl FlushStatus {
                 same.keys += keys;
             } else {
                 let time = Date(flush.date_micros).to_string();
-                all.push(Self { slot, time, databases: vec![db], keys });
+                let reach = points
+                    .iter()
+                    .map(|it| [it.base.position(), it.flushes.last.position()])
+                    .rfind(|[first, last]| (*first..=*last).contains(&slot));
+                all.push(Self { slot, time, databases: vec![db], keys, reach });
             }
         }
         all
@@ -56,7 +63,7 @@ impl FlushStatus {
 
 impl fmt::Display for FlushStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { slot, time, databases, keys } = self;
+        let Self { slot, time, databases, keys, .. } = self;
         let databases = Vec::from_iter(databases.iter().map(u8::to_string)).join(", ");
         let ending = if *keys == 1 { "" } else { "s" };
         write!(f, "slot {slot} ({time}) flushed {keys} key{ending} of db {databases}")

@@ -7,7 +7,7 @@ use warlock_resp::Value;
 use warlock_store::conformance::Draw;
 use warlock_support::needs;
 use warlock_support::seeds::seed;
-use warlock_tests::{Client, Cluster, Redis, done};
+use warlock_tests::{Client, Cluster, Redis, done, refused};
 
 use super::{Server, load, path};
 
@@ -118,6 +118,6 @@ fn values_at_each_boundary_of_the_encodings_come_back_from_each_server() {
         migrate(&mut redis.client, node.client);
         check(&mut client, &way("RESTORE"));
     }
-    let summary = done(node, &["export", &file, "--overwrite"]);
+    let summary = refused(node, &["export", &file, "--overwrite"]);
     assert!(summary.contains("ABORT") && summary.contains("\"stream:7\""), "{summary}");
 }

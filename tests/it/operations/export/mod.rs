@@ -179,7 +179,7 @@ fn left_out(summary: &str) -> Vec<String> {
 
 #[test]
 fn the_summary_names_what_redis_cannot_hold() {
-    needs!("redis-server");
+    needs!("redis-cli", "redis-server");
     let cluster = Cluster::start();
     let (node, file) = (cluster.node(1), path(&cluster, "export.rdb"));
     let mut client = node.connect();
@@ -190,8 +190,14 @@ fn the_summary_names_what_redis_cannot_hold() {
     client.ok(&["HPEXPIREAT", "h", "4102444800123", "FIELDS", "1", "a"]);
     client.ok(&["CONFIG", "SET", "maxmemory-policy", "volatile-ttl"]);
     let lost = ["locks 1", "sessions 1", "session_keys 1", "field_deadlines 1", "settings 1"];
-    assert_eq!(left_out(&done(node, &["--json", "export", &file])), lost);
+    assert!(refused(node, &["export", &file]).contains("1 hash field deadline"));
+    let partial = operate(node, &["--json", "export", &file, "--for", "redis-7.2"]);
+    assert_eq!(left_out(&String::from_utf8_lossy(&partial.stdout)), lost);
+    assert_eq!(partial.status.code(), Some(9));
     assert!(refused(node, &["export", &file]).contains("already exists"));
+    let fetched = path(&cluster, "fetched.rdb");
+    assert!(Server::all()[0].cli(node, &["--rdb", &fetched]).status.success());
+    assert!(fs::read(&fetched).unwrap().starts_with(b"REDIS0012"), "it keeps field deadlines");
     let backup = path(&cluster, "all.backup");
     done(node, &["backup", &backup]);
     for (number, server) in (1..).zip(Server::all()) {

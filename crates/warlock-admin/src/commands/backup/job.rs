@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tokio::time::{sleep, timeout};
+use warlock_client::internal::Login;
 use warlock_client::{Client, Error, Options};
 use warlock_errors::ErrorCode;
 use warlock_node::VerifiedBackup;
@@ -20,6 +21,7 @@ use super::{Done, Order, invalid, open};
 use crate::cluster::distance::Distance;
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::Status;
+use crate::import::unfinished::Unfinished;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -32,6 +34,7 @@ const DATE_WAIT_MAX: Duration = Duration::from_secs(15);
 /// One run of `backup` or `export`.
 struct Job<'a> {
     order: Order<'a>,
+    login: &'a Login,
     target: Target,
     output: &'a Output,
     /// A stream has received bytes, so no other node can take over.
@@ -40,12 +43,13 @@ struct Job<'a> {
 
 pub(super) async fn write(
     client: &Client,
+    login: &Login,
     order: Order<'_>,
     output: &Output,
 ) -> Result<Done, Failure> {
     let (path, overwrite) = (order.name.to_owned(), order.overwrite);
     let target = on_thread(move || Target::open(&path, overwrite)).await?;
-    let job = Job { order, target, output, is_committed: false };
+    let job = Job { order, login, target, output, is_committed: false };
     match order.from {
         Some(backup) => job.convert(backup).await,
         None => job.run(client).await,
@@ -124,12 +128,17 @@ impl Job<'_> {
             name.as_mut_os_string().push(".unconfirmed");
         }
         let (file, partial) = self.open(&name)?;
+        let is_importing =
+            async || confirmed && Unfinished::find(&source.client, self.login).await.is_some();
+        // An import may begin or end while the node takes its snapshot.
+        let was_importing = is_importing().await;
         let offer = source.begin().await?;
+        let is_of_import = was_importing || is_importing().await;
         self.is_committed = partial.is_none();
         let (parts, written) = writer::start(file, offer.bytes, self.conversion());
         source.copy(&offer, parts).await?;
         let written = written.await.map_err(|error| failure(&name, &name, error))?;
-        self.finish(&name, partial, written, Some(confirmed))
+        Ok(Done { is_of_import, ..self.finish(&name, partial, written, Some(confirmed))? })
     }
 
     /// Writes the RDB file of a backup.
@@ -172,6 +181,20 @@ impl Job<'_> {
         written: Written,
         confirmed: Option<bool>,
     ) -> Result<Done, Failure> {
+        let exported = match &written {
+            Written::Rdb { export, .. } => Some(&export.exported),
+            Written::Backup(_) => None,
+        };
+        let is_lossy = !self.order.may_lose && exported.is_some_and(|it| it.depends_on_format());
+        // The reader of a stream has the file already.
+        if let Some(exported) = exported.filter(|_| is_lossy && partial.is_some()) {
+            let losses = exported.losses().into_iter().filter(|it| it.text.contains("--for"));
+            let losses = Vec::from_iter(losses.map(|it| it.text)).join("; ");
+            let message = format!("no file was written, as the default format would lose {losses}");
+            return Err(Failure::new(ErrorCode::CommandRejected, message)
+                .advise("Name your server with --for. --for redis-7.2 accepts the loss."));
+        }
+        let is_partial = is_lossy || exported.is_some_and(|it| it.lacks_keys());
         partial.map_or(Ok(()), |partial| partial.finish(self.order.overwrite))?;
         self.output.progress_end();
         if let Written::Backup(VerifiedBackup::Checksums(newer)) = &written {
@@ -182,7 +205,8 @@ impl Job<'_> {
             self.output.remark(&format!("warning: {message}"), &json!({ "warning": message }));
         }
         let is_stdout = matches!(self.target, Target::Stream { is_stdout: true, .. });
-        Ok(Done { name: name.to_owned(), written, confirmed, is_stdout })
+        let name = name.to_owned();
+        Ok(Done { name, written, confirmed, is_stdout, is_partial, is_of_import: false })
     }
 }
 

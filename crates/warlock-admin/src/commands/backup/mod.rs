@@ -21,6 +21,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::timeout;
 use warlock_client::Client;
+use warlock_client::internal::Login;
 use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::{BackupError, VerifiedBackup};
 use warlock_rdb::write::Dialect;
@@ -39,15 +40,17 @@ use crate::output::failure::Failure;
 
 /// What `backup` or `export` is to write.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Order<'a> {
-    pub(super) name: &'a Path,
-    pub(super) overwrite: bool,
+struct Order<'a> {
+    name: &'a Path,
+    overwrite: bool,
     /// Of the RDB file; `None` for a backup.
-    pub(super) dialect: Option<Dialect>,
+    dialect: Option<Dialect>,
+    /// The user has chosen that format, with what it cannot hold.
+    may_lose: bool,
     /// The backup to convert, in place of the state of the cluster.
-    pub(super) from: Option<&'a Path>,
+    from: Option<&'a Path>,
     /// How many backups stay in the directory `name`.
-    pub(super) keep: Option<NonZeroUsize>,
+    keep: Option<NonZeroUsize>,
 }
 
 /// A file that is complete.
@@ -57,6 +60,10 @@ struct Done {
     /// Whether a master has confirmed it, unless it is from a backup.
     confirmed: Option<bool>,
     is_stdout: bool,
+    /// It lacks data that the user has not excluded.
+    is_partial: bool,
+    /// An import had not finished when it was taken.
+    is_of_import: bool,
 }
 
 /// Checks a backup, and shows its contents.
@@ -75,17 +82,21 @@ pub(super) fn verify(file: &Path, output: &Output) -> Result<(), Failure> {
 /// Writes a backup into a file, or under a dated name into a directory.
 pub(super) async fn backup(
     client: &Client,
-    order: Order<'_>,
+    login: &Login,
+    (name, overwrite): (&Path, bool),
+    keep: Option<NonZeroUsize>,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
+    let order = Order { name, overwrite, dialect: None, may_lose: false, from: None, keep };
     let work = async {
         if order.keep.is_none() && !order.name.is_dir() {
-            return Ok(write(client, order, output).await?.show(output, None));
+            return Ok(write(client, login, order, output).await?.show(output, None));
         }
         let series = Series::of(client, order.name).await?;
         let name = series.next_name(SystemTime::now());
-        let done = write(client, Order { name: &name, ..order }, output).await?;
+        let done = write(client, login, Order { name: &name, ..order }, output).await?;
         let is_sound = done.confirmed == Some(true)
+            && !done.is_of_import
             && matches!(done.written, Written::Backup(VerifiedBackup::Records(_)));
         let deleted = order.keep.filter(|_| is_sound).map(|keep| series.prune(&name, keep));
         let deleted = deleted.transpose().map_err(|error| {
@@ -101,34 +112,43 @@ pub(super) async fn backup(
 /// Writes an RDB file, or copies the data into a running server.
 pub(super) async fn export(
     client: &Client,
+    login: &Login,
     export: &Export,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let Export { file: name, overwrite, server, from, .. } = export;
     let dialect = server.map(Server::dialect);
-    let order = Order { name, overwrite: *overwrite, dialect, from: from.as_deref(), keep: None };
+    let (overwrite, may_lose) = (*overwrite, server.is_some());
+    let order = Order { name, overwrite, dialect, may_lose, from: from.as_deref(), keep: None };
     let is_copying = Cell::new(false);
     let work = async {
         let Some(receiver) = Receiver::of(export).await? else {
             let order = Order { dialect: Some(dialect.unwrap_or_default()), ..order };
-            return Ok(write(client, order, output).await?.show(output, None));
+            return Ok(write(client, login, order, output).await?.show(output, None));
         };
         let receiver =
             if from.is_some() { receiver } else { receiver.require_other_than(client).await? };
         let directory = tempfile::tempdir().map_err(|error| unwritten(&env::temp_dir(), &error))?;
         let name = directory.path().join("export.rdb");
-        let order = Order { name: &name, dialect: Some(receiver.dialect()), ..order };
-        let mut done = write(client, order, output).await?;
+        let dialect = Some(receiver.dialect());
+        let order = Order { name: &name, dialect, may_lose: true, ..order };
+        let mut done = write(client, login, order, output).await?;
+        if let Written::Rdb { export, .. } = &mut done.written {
+            // The format is that of this very server.
+            export.exported.padded_streams = 0;
+            if export.exported.depends_on_format() && !may_lose {
+                let message = "the server cannot expire the fields of hashes; nothing was copied";
+                return Err(Failure::new(ErrorCode::CommandRejected, message).advise(
+                    "Use Redis 7.4 or Valkey 9, or accept the loss with --for redis-7.2.",
+                ));
+            }
+        }
         if done.confirmed == Some(false) {
             let message = "there is no master, so the data may be incomplete; nothing was copied";
             return Err(Failure::new(ErrorCode::ClusterDown, message));
         }
         is_copying.set(true);
         done.name = receiver.take(name, *output).await?.into();
-        if let Written::Rdb { export, .. } = &mut done.written {
-            // The format is that of this very server.
-            export.exported.padded_streams = 0;
-        }
         Ok(done.show(output, None))
     };
     supervise("export", client, output, &is_copying, work).await
@@ -179,11 +199,20 @@ impl Done {
             text.extend(names.iter().map(|name| format!("deleted {name}\n")));
             object["deleted"] = json!(names);
         }
+        if self.is_of_import {
+            text += "an import had not finished, so keys are missing and TTLs may be wrong\n";
+            object["import_unfinished"] = json!(true);
+        }
         match self.is_stdout {
             true => output.remark(text.trim_end(), &object),
             false => output.show(&object, &text),
         }
-        if self.confirmed == Some(false) { AdminExit::NoMaster.code() } else { 0 }.into()
+        ExitCode::from(match () {
+            () if self.confirmed == Some(false) => AdminExit::NoMaster.code(),
+            () if self.is_of_import => AdminExit::Unknown.code(),
+            () if self.is_partial => AdminExit::LeftOut.code(),
+            () => 0,
+        })
     }
 }
 

@@ -93,7 +93,7 @@ impl Conversion {
         file: File,
     ) -> Result<Written, WriteError> {
         let (Self { dialect, directory, is_gzip }, mut sink) = (self, Sink { file, bytes: 0 });
-        let options = ExportOptions { dialect, is_functions_only: false };
+        let options = ExportOptions { dialect, ..ExportOptions::default() };
         let mut scratch = SpooledTempFile::new_in(0, directory);
         let export = if is_gzip {
             let mut packer = GzEncoder::new(&mut sink, Compression::default());

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 use warlock_client::{Client, Options};
-use warlock_errors::ErrorCode;
+use warlock_errors::{AdminExit, ErrorCode};
 use warlock_wal::{ADDRESS_FILE, MOVES_FILE};
 
 use super::Change;
@@ -129,7 +130,7 @@ impl Change<'_> {
         mut self,
         moves: &BTreeMap<u16, String>,
         arguments: &Arguments,
-    ) -> Result<(), Failure> {
+    ) -> Result<ExitCode, Failure> {
         let (output, dry_run) = (self.output, self.consent.dry_run);
         // The form with one node has always refused an address that is no change.
         let is_strict =
@@ -171,7 +172,7 @@ impl Change<'_> {
             object = json!({ "recorded": false, "waiting_for": missing });
         }
         output.show(&object, &text);
-        Ok(())
+        Ok(if missing.is_empty() { 0 } else { AdminExit::Unknown.code() }.into())
     }
 
     /// Waits until the node of this machine has a master and sees the moved nodes. Returns those

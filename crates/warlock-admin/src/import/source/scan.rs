@@ -10,6 +10,28 @@ use crate::import::load::Loader;
 use crate::import::{libraries, now_ms, refusal};
 use crate::output::failure::Failure;
 
+/// The number of writes since the last save of a server, and which save that was.
+pub(in crate::import) struct WriteCount {
+    writes: String,
+    save: Vec<String>,
+}
+
+impl WriteCount {
+    /// `None` if the server does not count them.
+    pub(in crate::import) fn of(source: &mut Source) -> Option<Self> {
+        let info = [source.info("server").ok()?, source.info("persistence").ok()?].concat();
+        let field = |name: &str| info.iter().find(|it| it.0 == name).map(|it| it.1.clone());
+        let save = ["run_id", "rdb_last_save_time", "rdb_saves"].into_iter().filter_map(field);
+        let writes = field("rdb_changes_since_last_save")?;
+        field("warlock_version").is_none().then(|| Self { writes, save: save.collect() })
+    }
+
+    /// Whether the server has been written to since then. `None` if a save has reset the count.
+    pub(in crate::import) fn has_grown(&self, source: &mut Source) -> Option<bool> {
+        Self::of(source).filter(|now| now.save == self.save).map(|now| now.writes != self.writes)
+    }
+}
+
 /// Reads libraries and keys, for a cluster whose clock is `ahead_ms` ahead of this machine's.
 pub(in crate::import) fn scan(
     source: &mut Source,

@@ -4,14 +4,17 @@
 //! under a name of its own and then renamed, so that no client sees a part of it.
 
 use std::mem;
+use std::rc::Rc;
 
 use warlock_errors::ErrorCode;
 use warlock_rdb::{Event, ValueType, read_dump};
 use warlock_resp::Value;
 
-use super::{Key, Selection, Tally, shown};
+use super::compare::{Found, find};
+use super::{Footprint, Key, Plan, Room, Selection, Tally, shown};
 use crate::import::cluster::Cluster;
 use crate::import::connection::Requests;
+use crate::import::endpoint::Endpoint as _;
 use crate::import::limits::{BATCH_LENGTH, PIECE_LENGTH};
 use crate::import::marker::{Marker, Outcome};
 use crate::import::now_ms;
@@ -21,22 +24,37 @@ use crate::output::failure::Failure;
 /// Commands at which a transaction is full. A renewal waits for one transaction at most.
 const COMMANDS_MAX: usize = 500;
 
+/// Seconds for which the draft of a killed run stays.
+const DRAFT_SECONDS: &[u8] = b"600";
+
 pub(super) struct Batch<'a> {
     cluster: &'a mut Cluster,
     marker: &'a mut Marker,
     selection: &'a Selection<'a>,
     fingerprint: &'a str,
-    /// The name under which a value is built.
+    /// Set if each transaction must find room, because the cluster would evict other keys.
+    guard: Option<Footprint>,
+    /// The name under which a value is built, and the database of the last one.
     draft: Vec<u8>,
+    draft_database: Option<u64>,
     commands: Requests,
     /// For each command, what its reply means and which key it is about.
-    expected: Vec<(Expected, u64, Vec<u8>)>,
-    /// The keys that the cluster has, and those that are complete with this transaction.
-    done: u64,
-    added: u64,
+    expected: Vec<(Expected, Rc<Key>)>,
+    /// What the cluster has, and the keys that are complete with this transaction.
+    done: Position,
+    added: usize,
+    /// The last stream that has lost a pending entry.
+    short_stream: Option<Rc<Key>>,
     /// Makes the values of the marker unique.
     serial: u64,
     tally: Tally,
+}
+
+/// How far a run has come.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Position {
+    pub(super) keys: usize,
+    left_out: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,9 +64,15 @@ enum Expected {
     Draft,
     /// The key is placed unless it exists.
     Placed,
-    /// The same, and the prefix is tried next.
-    PlacedFirst,
     PlacedUnderPrefix,
+}
+
+impl Position {
+    /// Reads what follows the fingerprint in the marker.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split_whitespace();
+        Some(Self { keys: words.next()?.parse().ok()?, left_out: words.next()?.parse().ok()? })
+    }
 }
 
 impl<'a> Batch<'a> {
@@ -57,47 +81,77 @@ impl<'a> Batch<'a> {
         marker: &'a mut Marker,
         selection: &'a Selection<'a>,
         fingerprint: &'a str,
-        done: u64,
+        done: Position,
+        guard: Option<Footprint>,
     ) -> Self {
-        let draft = format!("warlock-admin:undo:{}:value", selection.slot).into_bytes();
-        let (commands, expected, tally) = Default::default();
-        let serial = now_ms() << 20;
         Self {
             cluster,
             marker,
             selection,
             fingerprint,
-            draft,
-            commands,
-            expected,
+            guard,
+            draft: format!("warlock-admin:undo:{}:value", selection.slot).into_bytes(),
+            draft_database: None,
+            commands: Requests::default(),
+            expected: Vec::new(),
             done,
-            added: done,
-            serial,
-            tally,
+            added: done.keys,
+            short_stream: None,
+            serial: now_ms() << 20,
+            tally: Tally { left_out_earlier: done.left_out, ..Tally::default() },
         }
     }
 
-    pub(super) fn add(&mut self, key: &Key) -> Result<(), Failure> {
-        let Selection { prefix, takes_payloads, .. } = *self.selection;
-        if key.has_expired(now_ms()) {
-            self.tally.expired += 1;
-        } else if takes_payloads && prefix.is_none() && key.payload.len() <= PIECE_LENGTH {
-            let deadline = key.deadline_ms.unwrap_or(0).to_string();
-            let words = [b"RESTORE", &key.name[..], deadline.as_bytes(), &key.payload, b"ABSTTL"];
-            self.push(key, Expected::Placed, &words);
-        } else {
-            self.build(key)?;
-            self.place(key);
+    pub(super) fn add(&mut self, key: Key, plan: Plan) -> Result<(), Failure> {
+        match plan {
+            Plan::OfSession => self.tally.session_keys.add(&key),
+            Plan::Unchanged => self.tally.unchanged += 1,
+            Plan::UnderPrefix => self.tally.under_prefix += 1,
+            Plan::Taken => self.tally.existing.add(&key),
+            Plan::Expired => self.tally.expired += 1,
+            Plan::Copy | Plan::CopyUnderPrefix if key.has_expired(now_ms()) => {
+                self.tally.expired += 1;
+            }
+            Plan::Copy => self.copy(&Rc::new(key), Expected::Placed)?,
+            Plan::CopyUnderPrefix => self.copy(&Rc::new(key), Expected::PlacedUnderPrefix)?,
         }
         self.added += 1;
         if self.is_full() { self.send() } else { Ok(()) }
     }
 
-    pub(super) fn finish(mut self) -> Result<Tally, Failure> {
-        self.send().map(|()| self.tally)
+    /// Sends the rest. After a failure it deletes the draft, which may keep the cluster full.
+    pub(super) fn finish(mut self, added: Result<(), Failure>) -> Result<Tally, Failure> {
+        let sent =
+            added.and_then(|()| if self.commands.count() > 0 { self.send() } else { Ok(()) });
+        if let Some(database) = self.draft_database.filter(|_| sent.is_err()) {
+            let _expires = self.cluster.read(database, &Requests::of(&[b"DEL", &self.draft]));
+        }
+        sent.map(|()| self.tally)
     }
 
-    fn build(&mut self, key: &Key) -> Result<(), Failure> {
+    fn prefix(&self, placed: Expected) -> &'a str {
+        self.selection.prefix.filter(|_| placed == Expected::PlacedUnderPrefix).unwrap_or_default()
+    }
+
+    fn copy(&mut self, key: &Rc<Key>, placed: Expected) -> Result<(), Failure> {
+        let name = [self.prefix(placed).as_bytes(), &key.name].concat();
+        let deadline = key.deadline_ms.unwrap_or(0).to_string();
+        if self.selection.takes_payloads && key.payload.len() <= PIECE_LENGTH {
+            let words = [b"RESTORE", &name[..], deadline.as_bytes(), &key.payload, b"ABSTTL"];
+            self.push(key, placed, &words);
+            return Ok(());
+        }
+        let draft = self.draft.clone();
+        self.build(key)?;
+        if key.deadline_ms.is_some() {
+            self.push(key, Expected::Success, &[b"PEXPIREAT", &draft, deadline.as_bytes()]);
+        }
+        self.push(key, placed, &[b"RENAMENX", &draft, &name]);
+        self.push(key, Expected::Success, &[b"DEL", &draft]);
+        Ok(())
+    }
+
+    fn build(&mut self, key: &Rc<Key>) -> Result<(), Failure> {
         let (draft, now_ms, mut is_divided) = (self.draft.clone(), now_ms(), false);
         self.push(key, Expected::Success, &[b"DEL", &draft]);
         let add = |batch: &mut Self, name: &[&str], rest: &[&[u8]]| {
@@ -105,10 +159,16 @@ impl<'a> Batch<'a> {
             let words = Vec::from_iter(name.chain([&draft[..]]).chain(rest.iter().copied()));
             batch.push(key, Expected::Success, &words);
         };
+        let send_part = |batch: &mut Self| {
+            add(batch, &["EXPIRE"], &[DRAFT_SECONDS]);
+            let sent = batch.send();
+            batch.draft_database = Some(key.database);
+            sent
+        };
         let mut divide = |batch: &mut Self| {
             if batch.is_full() {
                 is_divided = true;
-                batch.send()?;
+                send_part(batch)?;
                 batch.push(key, Expected::Draft, &[b"EXISTS", &draft]);
             }
             Ok(())
@@ -119,11 +179,9 @@ impl<'a> Batch<'a> {
                 reason = "the others are elements of a value"
             )]
             match event {
-                Event::Begin(ValueType::Unsupported) | Event::TooLong => Err(failed(
-                    key.database,
-                    &key.name,
-                    "its value cannot be copied. Leave it out with --match",
-                )),
+                Event::Begin(ValueType::Unsupported) | Event::TooLong => {
+                    Err(failed(key, "its value cannot be copied. Leave it out with --match"))
+                }
                 Event::HashField { deadline_ms: Some(ms), .. } if ms <= now_ms => Ok(()),
                 Event::String(string) => {
                     add(self, &["SET"], &[b""]);
@@ -143,35 +201,20 @@ impl<'a> Batch<'a> {
             }
         })?;
         // The value must be known to be whole before it gets its name.
-        if is_divided { self.send() } else { Ok(()) }
+        if is_divided {
+            send_part(self)?;
+            self.push(key, Expected::Draft, &[b"PERSIST", &draft]);
+        }
+        Ok(())
     }
 
-    fn place(&mut self, key: &Key) {
-        let draft = self.draft.clone();
-        if let Some(deadline) = key.deadline_ms {
-            self.push(
-                key,
-                Expected::Success,
-                &[b"PEXPIREAT", &draft, deadline.to_string().as_bytes()],
-            );
-        }
-        let prefix = self.selection.prefix;
-        let first = if prefix.is_some() { Expected::PlacedFirst } else { Expected::Placed };
-        self.push(key, first, &[b"RENAMENX", &draft, &key.name]);
-        if let Some(prefix) = prefix {
-            let name = [prefix.as_bytes(), &key.name].concat();
-            self.push(key, Expected::PlacedUnderPrefix, &[b"RENAMENX", &draft, &name]);
-        }
-        self.push(key, Expected::Success, &[b"DEL", &draft]);
-    }
-
-    fn push(&mut self, key: &Key, expected: Expected, words: &[&[u8]]) {
-        if self.expected.last().is_none_or(|it| it.1 != key.database) {
+    fn push(&mut self, key: &Rc<Key>, expected: Expected, words: &[&[u8]]) {
+        if self.expected.last().is_none_or(|it| it.1.database != key.database) {
             self.commands.select(key.database);
-            self.expected.push((Expected::Success, key.database, key.name.clone()));
+            self.expected.push((Expected::Success, Rc::clone(key)));
         }
         self.commands.push(words);
-        self.expected.push((expected, key.database, key.name.clone()));
+        self.expected.push((expected, Rc::clone(key)));
     }
 
     const fn is_full(&self) -> bool {
@@ -180,57 +223,80 @@ impl<'a> Batch<'a> {
 
     fn send(&mut self) -> Result<(), Failure> {
         let (commands, expected) = (mem::take(&mut self.commands), mem::take(&mut self.expected));
-        let replies = match self.transact(&commands, self.added)? {
-            Outcome::Executed(replies) => replies,
+        if let Some(footprint) = self.guard
+            && Room::of(self.cluster)?.is_some_and(|it| it.bytes < footprint.of(commands.length()))
+        {
+            let message = "the next keys would evict others. Make room, or allow it with --evict";
+            return Err(Failure::new(ErrorCode::OutOfMemory, message));
+        }
+        let next = Position { keys: self.added, left_out: self.tally.left_out() };
+        let noted = match self.transact(&commands, next)? {
+            Outcome::Executed(replies) if replies.is_empty() => self.note_unanswered(&expected),
+            Outcome::Executed(replies) => {
+                expected.iter().zip(&replies).try_for_each(|(it, reply)| self.note(it, reply))
+            }
             Outcome::Refused(reason, _) => return Err(crate::import::refusal("EXEC", &reason)),
         };
-        if replies.is_empty() {
-            let keys = expected
-                .iter()
-                .filter(|it| matches!(it.0, Expected::Placed | Expected::PlacedFirst));
-            self.tally.unknown += keys.count() as u64;
-        }
-        let noted = expected.iter().zip(&replies).try_for_each(|(it, reply)| self.note(it, reply));
         match noted {
-            Ok(()) => self.done = self.added,
+            Ok(()) => self.done = Position { left_out: self.tally.left_out(), ..next },
             // The next run repeats these keys.
             Err(_) => drop(self.transact(&Requests::default(), self.done)?),
         }
         noted
     }
 
-    fn transact(&mut self, commands: &Requests, done: u64) -> Result<Outcome, Failure> {
+    fn transact(&mut self, commands: &Requests, next: Position) -> Result<Outcome, Failure> {
         self.serial += 1;
-        let next = format!("{} {done} {}", self.fingerprint, self.serial);
+        let next = format!("{} {} {} {}", self.fingerprint, next.keys, next.left_out, self.serial);
         self.marker.transact(self.cluster, commands, next)
     }
 
     fn note(
         &mut self,
-        (expected, database, name): &(Expected, u64, Vec<u8>),
+        (expected, key): &(Expected, Rc<Key>),
         reply: &Value,
     ) -> Result<(), Failure> {
-        use Expected::{Draft, Placed, PlacedFirst, PlacedUnderPrefix, Success};
+        use Expected::{Draft, Placed, PlacedUnderPrefix, Success};
         let error = if let Value::Error(text) = reply { text.as_str() } else { "" };
         let is_taken = *reply == Value::Integer(0) || error.starts_with("BUSYKEY");
-        let is_gone = error.ends_with("no such key");
         match expected {
             Draft if is_taken => {
-                return Err(failed(*database, name, "its first pieces were evicted or flushed"));
+                return Err(failed(key, "its first pieces were evicted or flushed"));
             }
-            Placed | PlacedUnderPrefix if is_taken => self.tally.existing.add(*database, name),
-            Placed | PlacedFirst if is_gone => self.tally.expired += 1,
-            PlacedUnderPrefix if is_gone => {}
-            _ if !error.is_empty() => return Err(failed(*database, name, error)),
-            Placed | PlacedFirst if !is_taken => self.tally.copied += 1,
+            Placed | PlacedUnderPrefix if is_taken => self.tally.existing.add(key),
+            Placed | PlacedUnderPrefix if error.ends_with("no such key") => self.tally.expired += 1,
+            _ if !error.is_empty() => return Err(failed(key, error)),
+            Placed => self.tally.copied += 1,
             PlacedUnderPrefix => self.tally.under_prefix += 1,
-            Success | Draft | Placed | PlacedFirst => {}
+            // Only `XCLAIM` has this reply, for an entry that the stream no longer holds.
+            Success if *reply == Value::Array(Vec::new()) => {
+                if !self.short_stream.replace(Rc::clone(key)).is_some_and(|it| Rc::ptr_eq(&it, key))
+                {
+                    self.tally.pending_deleted.add(key);
+                }
+            }
+            Success | Draft => {}
+        }
+        Ok(())
+    }
+
+    /// Looks at the keys of a transaction whose replies were lost.
+    fn note_unanswered(&mut self, expected: &[(Expected, Rc<Key>)]) -> Result<(), Failure> {
+        for (placed, key) in expected {
+            if matches!(placed, Expected::Placed | Expected::PlacedUnderPrefix) {
+                let prefix = self.prefix(*placed);
+                *match find(self.cluster, prefix, &[key])?[0] {
+                    Found::Same if *placed == Expected::Placed => &mut self.tally.copied,
+                    Found::Same => &mut self.tally.under_prefix,
+                    Found::Nothing if key.has_expired(now_ms()) => &mut self.tally.expired,
+                    Found::Nothing | Found::Other => &mut self.tally.unknown,
+                } += 1;
+            }
         }
         Ok(())
     }
 }
 
-fn failed(database: u64, name: &[u8], why: &str) -> Failure {
-    Failure::new(ErrorCode::ImportFailed, format!("cannot copy {}: {why}", shown(database, name)))
-        .advise("Remove the cause, and run the same command again to resume.")
+fn failed(key: &Key, why: &str) -> Failure {
+    Failure::new(ErrorCode::ImportFailed, format!("cannot copy {}: {why}", shown(key)))
 }

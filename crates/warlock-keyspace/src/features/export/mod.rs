@@ -35,11 +35,18 @@ pub struct ExportOptions {
     pub dialect: Dialect,
     /// Only the function libraries, and no keys.
     pub is_functions_only: bool,
+    /// Feeds are left out, because no flush removes them. Keys of sessions are included, with the
+    /// deadline [`Self::OF_SESSION_MS`].
+    pub is_for_undo: bool,
 }
 
 impl ExportOptions {
-    /// All keys, in a format that has everything about them.
-    pub const COMPLETE: Self = Self { dialect: Dialect::Redis88, is_functions_only: false };
+    /// The keys that a flush removes, in a format that has everything about them.
+    pub const UNDO: Self =
+        Self { dialect: Dialect::Redis88, is_functions_only: false, is_for_undo: true };
+
+    /// The deadline that marks the key of a session in such a file.
+    pub const OF_SESSION_MS: u64 = 1;
 }
 
 /// Writes the state in the `chunks` of a snapshot to `out`. The file gets its end only after the
@@ -113,7 +120,8 @@ impl Output<'_> {
         // Nothing could end its session in Redis, so it would stay for ever.
         if deadline.and_then(Deadline::session).is_some() {
             self.exported.session_keys += 1;
-            return None;
+            let deadline_ms = Some(ExportOptions::OF_SESSION_MS);
+            return self.options.is_for_undo.then_some(Key { database, name, deadline_ms });
         }
         let deadline_ms = deadline.map(|it| self.clock.date_ms(shadows::shown(it)));
         Some(Key { database, name, deadline_ms })

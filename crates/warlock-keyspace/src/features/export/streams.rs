@@ -22,7 +22,11 @@ pub(super) fn convert(
     output: &mut Output<'_>,
 ) -> io::Result<()> {
     let (mut cursor, is_compact) = (head.cursor(), head.count > 1);
-    output.exported.feeds += u64::from(!is_compact && head.bytes > HEAD_LENGTH as u64);
+    let is_feed = !is_compact && head.bytes > HEAD_LENGTH as u64;
+    if is_feed && output.options.is_for_undo {
+        return Ok(());
+    }
+    output.exported.feeds += u64::from(is_feed);
     let head = cursor.next_with(if is_compact { HEAD_KEY } else { &[] }, spool)?;
     let head = &mut head.unwrap_or_default();
     let (last, max_deleted, entries_added) = (id(head)?, id(head)?, number(head)?);

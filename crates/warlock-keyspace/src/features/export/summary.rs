@@ -28,7 +28,8 @@ pub struct Exported {
     pub(super) session_keys: u64,
     pub(super) feeds: u64,
     pub(super) etcd_keys: u64,
-    pub(super) field_deadlines: u64,
+    /// Deadlines of hash fields that the format cannot hold.
+    pub field_deadlines: u64,
     pub(super) module_states: u64,
     pub(super) has_users: bool,
     /// As `name value`.
@@ -80,6 +81,18 @@ impl Exported {
             self.padded_names
                 .push(format!("\"{}\"", name[..name.len().min(LENGTH_MAX)].escape_ascii()));
         }
+    }
+
+    /// Whether the state has keys that no format can hold.
+    #[must_use]
+    pub const fn lacks_keys(&self) -> bool {
+        self.session_keys + self.etcd_keys + self.module_states > 0
+    }
+
+    /// Whether another format would keep more, or would load in more servers.
+    #[must_use]
+    pub const fn depends_on_format(&self) -> bool {
+        self.field_deadlines + self.padded_streams > 0
     }
 
     /// What the state has and the file lacks.

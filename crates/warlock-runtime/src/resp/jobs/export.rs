@@ -12,6 +12,7 @@ use warlock_node::client::limits::EXPORT_PART_LENGTH;
 use warlock_node::limits::BACKUP_TIME_MAX;
 use warlock_node::{Export, ExportError, Shared};
 use warlock_paxos::Instant;
+use warlock_rdb::write::Dialect;
 use warlock_wal::{SnapshotSource, snapshot_name};
 
 use super::Line;
@@ -47,7 +48,15 @@ fn send(
     let _hint = fadvise(&file, 0, None, Advice::Random);
     let source = Source { file: &file, began: clock::now(), shared, line };
     let mut scratch = SpooledTempFile::new_in(0, directory);
-    let mut convert = |out: &mut dyn Write| Export::write(source, job.options, &mut scratch, out);
+    let mut convert =
+        |options, out: &mut dyn Write| Export::write(source, options, &mut scratch, out);
+    // Converting twice takes no space, unlike a copy of the file.
+    let (mut options, mut length) = (job.options, Length(0));
+    // Only data that needs the newer format gets it, because fewer servers load it.
+    if convert(options, &mut length)?.exported.field_deadlines > 0 {
+        (options.dialect, length) = (Dialect::Redis8, Length(0));
+        convert(options, &mut length)?;
+    }
     let (head, mark) = if job.takes_mark {
         let mut random = [0; 20];
         getrandom::fill(&mut random)
@@ -55,13 +64,10 @@ fn send(
         let mark = hex::encode(random);
         (format!("$EOF:{mark}\r\n"), mark)
     } else {
-        // Converting twice takes no space, unlike a copy of the file.
-        let mut length = Length(0);
-        convert(&mut length)?;
         (format!("${}\r\n", length.0), String::new())
     };
     let mut parts = Parts { part: head.into_bytes(), line };
-    let export = convert(&mut parts)?;
+    let export = convert(options, &mut parts)?;
     parts.part.extend(mark.as_bytes());
     line.report(Report::Part(parts.part));
     Ok(export)

@@ -10,6 +10,12 @@ use warlock_keyspace::keyspace::settings::Policy;
 use super::{Applier, Batch};
 
 impl Applier {
+    /// The bytes that count towards the memory limit.
+    #[must_use]
+    pub const fn used_bytes(&self) -> u64 {
+        self.keyspace.state.stats.used_bytes
+    }
+
     /// Frees memory at the end of a batch. Returns whether the next batch must go on.
     pub(super) fn free_memory(&mut self, batch: Batch) -> bool {
         let Batch { seed, commands, used_bytes, .. } = batch;

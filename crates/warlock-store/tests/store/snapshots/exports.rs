@@ -64,8 +64,8 @@ fn dumped(replica: &mut Replica, key: &str) -> Vec<String> {
     events
 }
 
-const fn of(dialect: Dialect) -> ExportOptions {
-    ExportOptions { dialect, is_functions_only: false }
+fn of(dialect: Dialect) -> ExportOptions {
+    ExportOptions { dialect, ..ExportOptions::default() }
 }
 
 fn losses(exported: &Exported) -> Vec<(&'static str, u64)> {
