@@ -80,6 +80,8 @@ for (const backend of size(['disk', 'redis'], ['memory', 'ordered', 'disk', 'red
     await confirm(page, 'Save');
     await eventually(async () => assert.equal(await cluster.ask('GET t:string'), 'mine'));
     assert.ok((await cluster.ask('TTL t:string')) > 4000);
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+    await page.getByRole('main').getByText('mine', { exact: true }).waitFor();
     await press(page, 'Expire');
     await page.getByLabel('Delete the key after').fill('2m');
     await confirm(page, 'Set the TTL');

@@ -20,8 +20,10 @@ async function freePorts(count) {
 
 test('a link to another node has the name in its certificate, and keeps TLS', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'names-'));
-  const [browser, ports] = await Promise.all([launch(), freePorts(9)]);
-  const [clients, peers, gateways] = [0, 3, 6].map((first) => ports.slice(first, first + 3));
+  const [browser, ports] = await Promise.all([launch(), freePorts(12)]);
+  const [clients, peers, pages, gateways] = [0, 3, 6, 9].map((first) =>
+    ports.slice(first, first + 3),
+  );
   const nodes = [0, 1, 2].map((place) => {
     const settings = join(folder, `${place}.toml`);
     writeFileSync(
@@ -30,7 +32,7 @@ test('a link to another node has the name in its certificate, and keeps TLS', as
       data_dir = "${folder}/${place}"
       client = { listen = "127.0.0.1:${clients[place]}", advertise = "localhost:${clients[place]}" }
       peer = { listen = "127.0.0.1:${peers[place]}", advertise = "localhost:${peers[place]}" }
-      http.listen = ""
+      http.listen = "127.0.0.1:${pages[place]}"
       gateway.listen = "127.0.0.1:${gateways[place]}"
       [cluster.initial_members]
       ${peers.map((port, other) => `${other + 1} = "localhost:${port}"`).join('\n')}`,

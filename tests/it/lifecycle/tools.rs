@@ -132,6 +132,11 @@ impl Tools {
         expected.retain(|name, _| !feeds.contains(name));
         let line = format!("import {} --replace", file.display());
         self.perhaps_interrupt(&line, |run| run.connect(0).call("DBSIZE"));
+        eventually("the import is gone", || {
+            let clients = text(&node.call("CLIENT LIST"));
+            (!clients.contains("warlock-admin:import")).then_some(()).ok_or(clients)
+        });
+        node.call("FLUSHALL");
         let (code, import) = self.run_beside_writers(&line);
         let lost = import["skipped"].as_array().unwrap().iter().filter(|it| it["lost"] == true);
         let count = |it: &Json| usize::try_from(it["count"].as_u64().unwrap()).unwrap();

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
-use warlock_client::Client;
 use warlock_client::internal::Login;
+use warlock_client::{Client, Command};
 use warlock_resp::Value;
 
 use super::cluster::Cluster;
@@ -27,6 +27,11 @@ pub(crate) enum Unfinished {
 impl Unfinished {
     /// `None` also if the cluster does not respond, or the user may not read the marker.
     pub(crate) async fn find(client: &Client, login: &Login) -> Option<Self> {
+        // Most clusters have nothing in that database, which saves a connection.
+        let databases = client.query::<String>(&Command::new("INFO").arg("keyspace")).await;
+        if databases.is_ok_and(|it| !it.contains(&format!("db{MARKER_DATABASE}:"))) {
+            return None;
+        }
         let (addresses, login) = (client.options().addresses.clone(), login.clone());
         let look = move || {
             let mut cluster = Cluster::find(&addresses, login, ANSWER_MAX).ok()?;

@@ -112,8 +112,10 @@ impl Cluster {
 pub(super) fn closure(declared: &Declared, record: &Record, exposure: &Exposure) -> Option<bool> {
     let differing = differing(declared, record);
     let is_total = differing.iter().any(|name| *name != PROTECTED);
-    let may_protect = declared.is_protected() && !differing.is_empty();
-    (is_total || may_protect && !exposure.remote.is_empty()).then_some(is_total)
+    // A node of an earlier release records its choice before it serves.
+    let is_at_stake = declared.is_protected() || !matches!(record, Record::New);
+    (is_total || is_at_stake && !differing.is_empty() && !exposure.remote.is_empty())
+        .then_some(is_total)
 }
 
 /// The settings whose values the record does not have.
