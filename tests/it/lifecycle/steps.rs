@@ -1,7 +1,7 @@
 //! The steps in the life of a node, done as an operator does them.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::{fs, slice};
 
 use warlock_store::conformance::Draw;
@@ -112,7 +112,12 @@ impl Deployment {
                 this.start_nodes(&[NEWCOMER], &["--cluster.join_as", "observer"]);
             }),
             Step::ChangeBackend => self.change_backend(victim),
-            Step::BackupAndRestore => self.restore(&self.backup()),
+            Step::BackupAndRestore => {
+                let backup = self.backup();
+                MEMBERS.iter().for_each(|id| terminate(self.cluster.node_mut(*id)));
+                self.remove_data(HOME);
+                self.found_cluster(&["restore", backup.to_str().expect("a path in UTF-8")]);
+            }
             Step::Recover => {
                 MEMBERS.iter().for_each(|id| self.cluster.node_mut(*id).kill());
                 self.found_cluster(&["recover", "--yes"]);
@@ -132,13 +137,6 @@ impl Deployment {
             return true;
         }
         false
-    }
-
-    /// Replaces the cluster by one that is restored from a backup.
-    pub(super) fn restore(&mut self, backup: &Path) {
-        MEMBERS.iter().for_each(|id| terminate(self.cluster.node_mut(*id)));
-        self.remove_data(HOME);
-        self.found_cluster(&["restore", backup.to_str().expect("a path in UTF-8")]);
     }
 
     /// Writes a backup, and returns its path.

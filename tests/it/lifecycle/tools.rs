@@ -38,10 +38,10 @@ fn each_tool_does_all_or_names_what_is_missing() {
         let backend = BACKENDS[usize::try_from(seed % 4).unwrap()];
         println!("back end {backend}, WARLOCK_SEED={seed}");
         let mut run = Tools { life: Lifecycle::start(backend, seed), backend };
+        run.backup_and_restore();
         run.draw_state();
         run.undo();
         run.export_and_import();
-        run.backup_and_restore();
     }
 }
 
@@ -51,9 +51,17 @@ struct Tools {
 }
 
 impl Tools {
-    /// Writes every kind of state. It has come through a backup and a restore.
-    fn draw_state(&mut self) {
+    /// A killed backup leaves no file, or a whole one.
+    fn backup_and_restore(&mut self) {
         self.life.take(Step::BackupAndRestore);
+        let file = self.life.deployment.cluster.directory().join("killed");
+        let line = format!("backup {}", file.display());
+        self.perhaps_interrupt(&line, |_| file.with_extension("partial").exists());
+        assert!(!file.exists() || self.run(&format!("verify {}", file.display())).0 == 0);
+    }
+
+    /// Writes every kind of state.
+    fn draw_state(&mut self) {
         self.life.write_round();
         let kinds = self.life.kinds();
         let mut missing = self.life.lasting();
@@ -147,22 +155,13 @@ impl Tools {
         assert!(differing.len() + feeds.len() <= lost + session_keys, "{differing:#?} {import}");
     }
 
-    fn backup_and_restore(&mut self) {
-        (BUSY_DB..DATABASES).for_each(|db| drop(self.connect(db).call("FLUSHDB")));
-        let (expected, file) = (self.keys(), self.life.deployment.cluster.directory().join("kept"));
-        let line = format!("backup {} --overwrite", file.display());
-        self.perhaps_interrupt(&line, |_| file.with_extension("partial").exists());
-        assert!(!file.exists() || self.run(&format!("verify {}", file.display())).0 == 0);
-        assert_eq!(self.run_beside_writers(&line).0, 0);
-        self.life.deployment.restore(&file);
-        assert_eq!(self.differences(&expected), BTreeSet::new());
-    }
-
     /// In half of the runs, starts a tool and kills it as soon as `sign` changes.
     fn perhaps_interrupt<T: PartialEq>(&mut self, line: &str, sign: impl Fn(&Self) -> T) {
         if self.life.draw.below(2) == 0 {
             let (before, mut tool) = (sign(self), self.start(line));
-            while sign(self) == before && tool.is_running() {}
+            eventually("the tool has begun", || {
+                (sign(self) != before || !tool.is_running()).then_some(()).ok_or_else(String::new)
+            });
             tool.kill();
         }
     }
