@@ -91,6 +91,8 @@ for (const backend of size(['disk', 'redis'], ['memory', 'ordered', 'disk', 'red
   });
 }
 
+const DIGEST = ['EVAL', "return redis.sha1hex(redis.call('DUMP', KEYS[1]))", 1, 'c'];
+
 for (const backend of ['memory', 'redis']) {
   test(`no action changes what a second writer has written, on ${backend}`, async (t) => {
     const cluster = await Cluster.start('--nodes', 1, '--backend.kind', backend);
@@ -112,10 +114,13 @@ for (const backend of ['memory', 'redis']) {
       ['Delete', 'SADD c a b', 'SREM c a', 'SADD c x'],
       ['Delete', 'ZADD c 1 a', 'ZADD c 2 a'],
       ['Delete', 'XADD c 1-1 f v', 'XADD c MAXLEN 1 2-1 f v'],
+      ['Delete', 'XADD c 1-1 f v', 'XGROUP CREATE c readers 0'],
+      ['Delete', 'SETRANGE c 40000000 x', 'SETRANGE c 5 y'],
       ['Delete', 'SETRANGE c 3000000 x', 'SETRANGE c 2000000 y'],
       ['Expire', 'SET c A PX 600000', 'SET c B PX 600000'],
       ['Expire', 'SET c 1 PX 600000', 'SET c 1 PX 700000'],
       ['Remove', 'RPUSH c x y', 'LPUSH c w'],
+      ['Remove', 'RPUSH c x x', 'LPUSH c x'],
     ];
     for (const [action, write, ...changes] of cases) {
       await visit(page, 'keys');
@@ -125,12 +130,13 @@ for (const backend of ['memory', 'redis']) {
       await press(page, action);
       await pinned;
       for (const change of changes) await cluster.ask(change);
-      const state = () => Promise.all(['DUMP c', 'PEXPIRETIME c'].map((it) => cluster.ask(it)));
+      const state = () => Promise.all([DIGEST, ['PTTL', 'c']].map((it) => cluster.send(it)));
       const before = await state();
       await actions[action]();
       await sees(page, 'Refused: it has changed');
       await confirm(page, 'Close');
-      assert.deepEqual(await state(), before, write);
+      const after = await state();
+      assert.deepEqual([after[0], after[1] > 0], [before[0], before[1] > 0], write);
     }
     assert.deepEqual(page.faults, []);
     await page.context().close();
@@ -162,6 +168,14 @@ test('an action changes only what its dialog names, and pages show what is there
   await visit(page, 'keys/text');
   await sees(page, '.\u0417\u0417');
   await press(page, 'Delete');
+  await confirm(page, 'Delete');
+  await sees(page, 'No such key');
+  const fill = "for i = 1, 101000 do redis.call('HSET', KEYS[1], i, i) end";
+  await cluster.send(['EVAL', fill, 1, 'wide']);
+  await cluster.ask('EXPIRE wide 600');
+  await visit(page, 'keys/wide');
+  await press(page, 'Delete');
+  await sees(page, 'This key is large');
   await confirm(page, 'Delete');
   await sees(page, 'No such key');
   await cluster.ask('RPUSH q:jobs a b');

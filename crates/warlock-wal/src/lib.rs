@@ -38,7 +38,8 @@ pub use identity::membership::{holds_membership, recorded_addresses};
 pub use identity::{Identity, IdentityError, Notes, PeerBoots};
 pub use layout::{
     ADDRESS_FILE, APPLIED_FILE, CA_FILE, CHARTER_FILE, ENROL_ADMIN_FILE, IDENTITY_FILE, JOIN_FILE,
-    KEYRING_FILE, MOVES_FILE, RESET_ADMIN_FILE, is_set_aside, precedes_identity, snapshot_name,
+    KEYRING_FILE, MEMBERSHIP_FILE, MOVES_FILE, RESET_ADMIN_FILE, is_set_aside, precedes_identity,
+    snapshot_name,
 };
 pub use log::{
     BatchReader, FoundLog, LogReader, Note, Recovered, Replay, StoredBatch, StoredPValue, Tail,

@@ -5,7 +5,9 @@ use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
 use warlock_support::needs;
-use warlock_tests::{Client, Cluster, Node, Process, Programs, admin, done, eventually, refused};
+use warlock_tests::{
+    Client, Cluster, Node, Process, Programs, admin, done, eventually, operate, refused,
+};
 
 /// A deadline in the year 2100.
 const DEADLINE: &str = "4102444800000";
@@ -203,6 +205,23 @@ fn an_undo_evicts_only_with_consent() {
     assert_says(&refused(node, &words), &["the keys need about", "--evict"]);
     assert_eq!(client.text(&["DBSIZE"]), "500");
     assert_says(&done(node, &[&words[..], &["--evict"]].concat()), &["500 keys copied back"]);
+}
+
+#[test]
+fn an_undo_names_the_writes_of_a_transaction_that_has_flushed() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let (node, mut client) = (cluster.node(1), cluster.node(1).connect());
+    for line in ["SET a 1", "MULTI", "SWAPDB 0 1", "FLUSHALL", "EXEC"] {
+        client.ok(&Vec::from_iter(line.split(' ')));
+    }
+    let slot = eventually("the flush is listed", || {
+        let list: Json = serde_json::from_str(&done(node, &["--json", "undo"])).unwrap();
+        list["flushes"][0]["slot"].as_u64().ok_or_else(|| list.to_string())
+    });
+    let settings = node.settings.to_str().unwrap();
+    let output = operate(node, &["undo", &slot.to_string(), "--yes", "--config", settings]);
+    assert_says(&String::from_utf8_lossy(&output.stdout), &["left out: whatever was written"]);
+    assert_eq!(output.status.code(), Some(9));
 }
 
 /// The command needs more memory than the node, or its backing Redis, may allocate.

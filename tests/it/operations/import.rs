@@ -280,6 +280,8 @@ fn a_killed_import_is_reported_until_the_cluster_is_emptied() {
     let (node, follower) = (cluster.node(2), level(&cluster, &redis, &[]));
     let backup = redis.directory.join("backup");
     assert_eq!(operate(node, &["backup", backup.to_str().unwrap()]).status.code(), Some(4));
+    let export = ["export", "-", "--from", backup.to_str().unwrap()];
+    assert_eq!(operate(node, &export).status.code(), Some(4));
     follower.kill();
     let await_status = |start: &str, part: &str| {
         eventually(start, || {

@@ -24,7 +24,7 @@ pub(crate) struct Undo {
     #[arg(long, value_name = "TEXT", requires = "slot")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) prefix: Option<String>,
-    /// Let a cache evict other keys to make room.
+    /// Let a cache evict keys to make room. Its policy may also choose some that were copied.
     #[arg(long, requires = "slot")]
     pub(crate) evict: bool,
     /// Do not ask for confirmation.

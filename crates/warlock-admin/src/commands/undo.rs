@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::json;
+use tokio::time::sleep;
 use warlock_client::Client;
 use warlock_client::internal::Login;
 use warlock_errors::{AdminExit, ErrorCode};
@@ -27,6 +28,9 @@ use crate::output::{Output, bytes, counted, printable};
 /// Time between two reports of the progress on a terminal, and in a log.
 const PROGRESS_APART: Duration = Duration::from_millis(200);
 const LINES_APART: Duration = Duration::from_secs(5);
+
+/// How long a node takes to report a flush.
+const KEPT_WITHIN: Duration = Duration::from_secs(2);
 
 /// The data from before a flush, as `warlockd flushed` describes it.
 struct Rebuilt {
@@ -71,14 +75,16 @@ pub(super) async fn undo(
     login: Login,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
+    let Some(slot) = request.slot else {
+        return list(client, output).await.map(|()| ExitCode::SUCCESS);
+    };
     let (membership, survey) = survey(client, SETTLING_MAX).await?;
     let (nodes, flushes) = (&survey.status().nodes, flushes(&survey.status().nodes));
-    let Some(slot) = request.slot else {
-        list(&flushes, &acts(client).await.unwrap_or_default(), output);
-        return Ok(ExitCode::SUCCESS);
-    };
+    let on_redis = nodes.iter().map(|it| it.backend.as_ref().map(|it| it.starts_with("redis")));
+    let on_redis = Vec::from_iter(on_redis.flatten());
     let listed = flushes.iter().find(|it| it.flush.slot == slot).map(|it| it.flush);
-    let rebuilt = rebuild(request, slot, &membership.cluster_id.unwrap_or_default(), output);
+    let cluster_id = membership.cluster_id.unwrap_or_default();
+    let rebuilt = rebuild(request, (slot, &cluster_id), !on_redis.contains(&false), output);
     let Rebuilt { file, databases, bytes, left_out } = match (rebuilt, listed) {
         (Ok(rebuilt), _) if !rebuilt.databases.is_empty() => rebuilt,
         (Err(failure), Some(_)) => return Err(failure),
@@ -90,6 +96,9 @@ pub(super) async fn undo(
             return Err(Failure::new(ErrorCode::InvalidUsage, message).advise(next));
         }
     };
+    let [begins, finished] =
+        ["begins", "is finished"].map(|it| format!("undo of slot {slot} {it}"));
+    let earlier = acts(client).await?;
     let selection = Selection {
         slot,
         databases: &databases,
@@ -97,21 +106,19 @@ pub(super) async fn undo(
         may_evict: request.evict,
         pattern: request.pattern.as_deref(),
         prefix: request.prefix.as_deref(),
-        takes_payloads: !nodes
-            .iter()
-            .filter_map(|it| it.backend.as_ref())
-            .any(|it| it.starts_with("redis")),
+        takes_payloads: !on_redis.contains(&true),
+        may_resume: !is_flushed_since(&earlier, &begins),
     };
     let options = client.options();
     let mut copy = Copy::new((&options.addresses, login), options.call_timeout, selection, file)?;
     let census = copy.census(progress(output, |keys| format!("looking up keys: {keys}")))?;
     output.progress_end();
-    let finished = format!("undo of slot {slot} is finished");
-    let is_repeated = acts(client).await?.iter().any(|it| it.1.contains(&finished));
+    let is_repeated =
+        earlier.iter().any(|it| it.1.contains(&finished) && !it.1.contains(": 0 keys"));
     require_room(request, &census)?;
     confirm(request, listed, &census, is_repeated, output)?;
     let note = async |text| client.call(&warlock("AUDIT").arg("NOTE").arg(text)).await;
-    note(format!("undo of slot {slot} begins, for {}", counted(census.keys, "key"))).await?;
+    note(format!("{begins}, for {}", counted(census.keys, "key"))).await?;
     let tally =
         copy.run(progress(output, |keys| format!("copying: {keys} of {} keys", census.keys)));
     output.progress_end();
@@ -122,14 +129,28 @@ pub(super) async fn undo(
     note(format!("{finished}: {} copied", counted(tally.copied + tally.under_prefix, "key")))
         .await?;
     copy.conclude()?;
-    let (mut object, mut text) = (json!(tally), report(&tally, request.prefix.as_deref()));
-    if let Some(what) = &left_out {
+    if is_flushed_since(&acts(client).await?, &begins) {
+        let message = "a database was flushed during the undo, so keys may be missing again";
+        return Err(Failure::new(ErrorCode::Unknown, message).advise("Repeat it with --again."));
+    }
+    Ok(summarize(&tally, left_out.as_deref(), request, output))
+}
+
+/// Whether a flush follows the last act that has this text.
+fn is_flushed_since(acts: &[(u64, String)], text: &str) -> bool {
+    let last = acts.iter().rposition(|it| it.1.contains(text));
+    last.is_some_and(|last| acts[last..].iter().any(|it| it.1.starts_with("FLUSH")))
+}
+
+fn summarize(tally: &Tally, left_out: Option<&str>, request: &Undo, output: &Output) -> ExitCode {
+    let (mut object, mut text) = (json!(tally), report(tally, request.prefix.as_deref()));
+    if let Some(what) = left_out {
         object["left_out"] = json!(what);
         text += &format!("left out: {what}\n");
     }
     output.show(&object, &text);
     let is_whole = tally.left_out() == 0 && left_out.is_none();
-    Ok(if is_whole { 0 } else { AdminExit::LeftOut.code() }.into())
+    if is_whole { 0 } else { AdminExit::LeftOut.code() }.into()
 }
 
 /// Refuses a copy that would fill the cluster, or evict keys without consent.
@@ -151,9 +172,19 @@ fn require_room(request: &Undo, census: &Census) -> Result<(), Failure> {
 
 /// Of the flushes of a database between two snapshots, nodes report only the largest. The audit
 /// trail has the others.
-fn list(flushes: &[Kept<'_>], acts: &[(u64, String)], output: &Output) {
+async fn list(client: &Client, output: &Output) -> Result<(), Failure> {
+    let acts = acts(client).await.unwrap_or_default();
+    let newest = acts.iter().rfind(|it| it.1.starts_with("FLUSH")).map(|it| it.0);
+    let (_, mut found) = survey(client, SETTLING_MAX).await?;
+    let last_kept = |it: &Kept<'_>| it.flush.reach.map_or(it.flush.slot, |[_, last]| last);
+    if newest > flushes(&found.status().nodes).iter().map(last_kept).max() {
+        sleep(KEPT_WITHIN).await;
+        (_, found) = survey(client, SETTLING_MAX).await?;
+    }
+    let flushes = flushes(&found.status().nodes);
     if flushes.is_empty() {
-        return output.show(&json!({ "flushes": [], "others": [] }), "no flush can be undone\n");
+        output.show(&json!({ "flushes": [], "others": [] }), "no flush can be undone\n");
+        return Ok(());
     }
     let is_listed = |slot: u64| flushes.iter().any(|it| it.flush.slot == slot);
     let others = acts.iter().filter(|it| it.1.starts_with("FLUSH") && !is_listed(it.0));
@@ -170,13 +201,14 @@ fn list(flushes: &[Kept<'_>], acts: &[(u64, String)], output: &Output) {
         + "\nOn one of these nodes, run `sudo warlock-admin undo SLOT`.\n";
     let others = Vec::from_iter(others.iter().map(|it| it.0));
     output.show(&json!({ "flushes": flushes, "others": others }), &text);
+    Ok(())
 }
 
 /// Has `warlockd` write the data from before the flush into a temporary RDB file.
 fn rebuild(
     request: &Undo,
-    slot: u64,
-    cluster_id: &str,
+    (slot, cluster_id): (u64, &str),
+    is_on_redis: bool,
     output: &Output,
 ) -> Result<Rebuilt, Failure> {
     let failed = |why: &dyn fmt::Display| {
@@ -194,6 +226,7 @@ fn rebuild(
     ] {
         command.args(path.iter().flat_map(|it| [flag.as_ref(), it.as_os_str()]));
     }
+    command.envs(is_on_redis.then_some(("WARLOCK_BACKEND_KIND", "redis")));
     command.args(["flushed", &slot.to_string(), cluster_id]).stderr(Stdio::piped());
     let file = tempfile::tempfile().map_err(|it| failed(&format!("TMPDIR: {it}")))?;
     output.progress("reading the data before the flush");

@@ -41,6 +41,8 @@ pub(crate) struct Selection<'a> {
     pub(crate) takes_payloads: bool,
     /// Whether other keys may be evicted to make room.
     pub(crate) may_evict: bool,
+    /// Whether the keys of an interrupted run can still be there.
+    pub(crate) may_resume: bool,
 }
 
 /// What a copy would do.
@@ -136,13 +138,15 @@ impl<'a> Copy<'a> {
         marker.held = marker.watch(&mut cluster)?;
         let (fingerprint, held) =
             (keys.fingerprint(), String::from_utf8_lossy(bytes(&marker.held)));
-        let start = held.strip_prefix(&fingerprint).and_then(Position::parse).unwrap_or_default();
+        let start = held.strip_prefix(&fingerprint).filter(|_| selection.may_resume);
+        let start = start.and_then(Position::parse).unwrap_or_default();
         Ok(Self { cluster, marker, selection, keys, fingerprint, start, plans: Vec::new() })
     }
 
     /// Looks up the keys, and changes nothing. `progress` gets the number of keys so far.
     pub(crate) fn census(&mut self, mut progress: impl FnMut(u64)) -> Result<Census, Failure> {
-        let is_resumed = bytes(&self.marker.held).starts_with(self.fingerprint.as_bytes());
+        let is_resumed = self.selection.may_resume
+            && bytes(&self.marker.held).starts_with(self.fingerprint.as_bytes());
         let is_restarted = !is_resumed && self.marker.held != Value::Null;
         let (mut census, mut length) =
             (Census { is_resumed, is_restarted, ..Census::default() }, 0);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::task::spawn_blocking;
 use warlock_client::internal::Login;
-use warlock_client::{Client, Command};
+use warlock_client::{Client, Command, FromValue as _};
 use warlock_resp::Value;
 
 use super::cluster::Cluster;
@@ -28,9 +28,12 @@ impl Unfinished {
     /// `None` also if the cluster does not respond, or the user may not read the marker.
     pub(crate) async fn find(client: &Client, login: &Login) -> Option<Self> {
         // Most clusters have nothing in that database, which saves a connection.
-        let databases = client.query::<String>(&Command::new("INFO").arg("keyspace")).await;
-        if databases.is_ok_and(|it| !it.contains(&format!("db{MARKER_DATABASE}:"))) {
-            return None;
+        match client.call_within(&Command::new("INFO").arg("keyspace"), ANSWER_MAX).await {
+            Err(error) if error.is_denied() => {}
+            reply => {
+                let databases = String::from_value(reply.ok()?).ok()?;
+                databases.contains(&format!("db{MARKER_DATABASE}:")).then_some(())?;
+            }
         }
         let (addresses, login) = (client.options().addresses.clone(), login.clone());
         let look = move || {

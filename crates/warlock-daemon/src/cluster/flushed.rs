@@ -44,11 +44,10 @@ pub(crate) fn export(
         }
     });
     let flushed = flushed.map_err(|error| format!("data_dir = {path}: {error}"))?;
-    if flushed.is_enclosed {
-        report("warning: writes of the script or transaction that has flushed do not return");
-    }
     if flushed.lacks_writes {
-        report("left out: the writes between the flushes or scripts of this slot");
+        report(
+            "left out: whatever was written before the flush in its script, transaction or slot",
+        );
     }
     let mut out = BufWriter::new(out);
     let removed = flushed.export(&mut SpooledTempFile::new(0), &mut out)?;

@@ -7,8 +7,8 @@ import { h } from '../lib/dom.js';
 import { count, duration, parseDuration } from '../lib/format.js';
 import { facts, notice } from '../lib/parts.js';
 import { ttlOf } from './keys.js';
-import { ifUnchanged } from './unchanged.js';
-import { TYPES, unitOf } from './values.js';
+import { DEADLINE_JITTER_MS, ifUnchanged } from './unchanged.js';
+import { PAGE_BYTES, TYPES, unitOf } from './values.js';
 
 /**
  * @typedef {import('../lib/bytes.js').Text} Text
@@ -22,16 +22,47 @@ const SCORE = /^\s*[+-]?(inf(inity)?|(\d+\.?\d*|\.\d+)(e[+-]?\d+)?)\s*$/i;
 /** What a page shows, without the times that count down. @param {unknown} shown */
 const steady = (shown) => JSON.stringify(shown, (part, it) => (part === 'ttl' ? it >= 0 : it));
 
+/** Reading a larger key in one step would hold up all other clients. */
+const COMPARED_ELEMENTS_MAX = 100_000;
+const COMPARED_BYTES_MAX = 32 * 1024 * 1024;
+
+/** @param {Seen} seen */
+const isLarge = ({ type, length, bytes }) =>
+  (type === 'string' ? length : (bytes ?? 0)) > COMPARED_BYTES_MAX ||
+  (type !== 'string' && length > COMPARED_ELEMENTS_MAX);
+
+/**
+ * The reads of all that a key has, or of what the page shows of a large one.
+ * @param {Seen} seen
+ * @returns {Command[]}
+ */
+function contentOf(seen) {
+  const [kind, { rows = [], offset = 0 }] = [TYPES.get(seen.type), seen.page ?? { next: null }];
+  if (!kind || !isLarge(seen)) return kind?.whole(seen.length) ?? [];
+  const shownPart = kind.element
+    ? rows.flatMap((row) => kind.element?.(row.id).slice(0, 1) ?? [])
+    : [['GETRANGE', offset, offset + PAGE_BYTES - 1]];
+  return [[kind.length], ...shownPart];
+}
+
+/** @param {Seen} seen */
+const largeNotice = (seen) =>
+  isLarge(seen) &&
+  notice('info', 'This key is large', 'Only its length, its TTL and this page are compared.');
+
 /**
  * Guards writes that affect the whole key.
  * @param {Seen} seen
  * @param {boolean} keepsTtl The writes leave the deadline as it is, so it may change.
  */
 function ifKeyUnchanged(seen, keepsTtl) {
-  const reads = [['TYPE'], ...(TYPES.get(seen.type)?.whole(seen.length) ?? [])];
-  const view = (/** @type {Seen} */ { type, length, page, deadline }) =>
-    steady([type, length, page, keepsTtl || deadline]);
-  const isAsShown = async () => view(await seen.reload()) === view(seen);
+  const reads = [['TYPE'], ...contentOf(seen)];
+  const view = (/** @type {Seen} */ { type, length, page }) => steady([type, length, page]);
+  const isAsShown = async () => {
+    const now = await seen.reload();
+    const apart = keepsTtl ? 0 : Math.abs((now.deadline ?? 0) - (seen.deadline ?? 0));
+    return view(now) === view(seen) && apart <= DEADLINE_JITTER_MS;
+  };
   return ifUnchanged(seen.key, keepsTtl ? reads : [...reads, ['PEXPIRETIME']], isAsShown);
 }
 
@@ -102,7 +133,7 @@ export function removeElement(seen, row) {
   const [{ key, type }, { id, value }] = [seen, row];
   const remove = TYPES.get(type)?.remove;
   /** @type {Command[]} */
-  const positions = remove ? [] : [['LPOS', value ?? '']];
+  const positions = remove ? [] : [['LPOS', value ?? ''], ['LLEN']];
   const write = ifElementUnchanged(seen, row, ...positions);
   const run = async () => {
     await (remove ? write(remove(id)) : write(...(await removalFromList(key, row))));
@@ -153,6 +184,7 @@ export function expire(seen) {
     plan: () => ({
       effect: [
         facts([['TTL now', ttlOf(ttl)]]),
+        largeNotice(seen),
         ttl >= 0 && notice('info', 'The new time replaces this one', detaches),
       ],
       fields: [{ name: 'time', label: 'Delete the key after', hint, isOptional: true }],
@@ -184,6 +216,7 @@ export function deleteKey(seen) {
           ['Type', name(type)],
           content !== undefined && ['Content', content],
         ]),
+        largeNotice(seen),
         notice('warn', 'This cannot be undone', 'If the key is a lock, its holder is not told.'),
       ],
       run,

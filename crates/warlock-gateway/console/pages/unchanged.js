@@ -8,27 +8,39 @@ import { Outdated } from '../lib/dialog.js';
 
 /** @typedef {import('../lib/api.js').Command} Command */
 
-// ARGV has the expected hash, the number of reads, and then the reads and the writes. Each is its
-// number of words and these words, without the key. Not every backend knows deadlines of fields.
+/** The date of a deadline follows the cluster's clock, so it varies a little. */
+export const DEADLINE_JITTER_MS = 50;
+
+// ARGV has the expected hash and deadline, the number of reads, and then the reads and the writes.
+// Each is its number of words and these words, without the key. At most one read is of a deadline.
+// Not every backend knows deadlines of fields.
 const IF_UNCHANGED = `
-local at, hash = 3, ''
+local at, hash, deadline = 4, '', 0
 local function call()
   local first = at + 1
   at = first + ARGV[at]
-  local reply = redis.pcall(ARGV[first], KEYS[1], unpack(ARGV, first + 1, at - 1))
+  local words = {unpack(ARGV, first, at - 1)}
+  table.insert(words, words[1] == 'XINFO' and 3 or 2, KEYS[1])
+  local reply = redis.pcall(unpack(words))
   return reply, type(reply) == 'table' and reply.err and ARGV[first] ~= 'HPEXPIRETIME'
 end
-for _ = 1, tonumber(ARGV[2]) do
+for _ = 1, tonumber(ARGV[3]) do
+  local is_date = ARGV[at + 1]:find('EXPIRETIME$')
   local reply, failed = call()
-  if failed and not reply.err:find('^WRONGTYPE') then return reply end
+  if failed and not (reply.err:find('^WRONGTYPE') or reply.err:find('no such key')) then return reply end
+  if is_date then
+    deadline = type(reply) == 'table' and (reply[1] or -1) or reply
+    reply = math.min(deadline, 0)
+  end
   local bytes = type(reply) == 'string' and reply or cmsgpack.pack(reply)
   hash = redis.sha1hex(hash .. redis.sha1hex(bytes))
 end
-while hash == ARGV[1] and ARGV[at] do
+local is_same = hash == ARGV[1] and math.abs(deadline - ARGV[2]) <= ${DEADLINE_JITTER_MS}
+while is_same and ARGV[at] do
   local reply, failed = call()
   if failed then return reply end
 end
-return hash`;
+return {is_same and 1 or 0, hash, deadline}`;
 
 /**
  * Returns a function that runs writes on the key, unless it has changed since it was shown.
@@ -37,19 +49,19 @@ return hash`;
  * @param {() => Promise<boolean>} isAsShown
  */
 export function ifUnchanged(key, reads, isAsShown) {
-  const run = (/** @type {string} */ hash, /** @type {Command[]} */ writes) => {
+  const run = (/** @type {Command} */ expected, /** @type {Command[]} */ writes) => {
     const words = [...reads, ...writes].flatMap((it) => [it.length, ...it]);
-    return command('EVAL', IF_UNCHANGED, 1, key, hash, reads.length, ...words);
+    return command('EVAL', IF_UNCHANGED, 1, key, ...expected, reads.length, ...words);
   };
   const pin = async () => {
-    const hash = await run('', []);
-    return (await isAsShown()) ? hash : null;
+    const [, ...found] = await run(['', 0], []);
+    return (await isAsShown()) ? found : null;
   };
   const first = pin().catch(() => undefined);
   return async (/** @type {Command[]} */ ...writes) => {
     const pinned = await first;
-    const hash = pinned === undefined ? await pin() : pinned;
-    if (hash === null || (await run(hash, writes)) !== hash) {
+    const expected = pinned === undefined ? await pin() : pinned;
+    if (expected === null || (await run(expected, writes))[0] !== 1) {
       throw new Outdated('The key is no longer what the page has shown, and was left as it is.');
     }
   };

@@ -197,7 +197,10 @@ export const TYPES = new Map(
           const [[, words = []] = []] = await command('XRANGE', key, id, id);
           return JSON.stringify(pairs(words)) === JSON.stringify(fields);
         },
-        whole: () => [['XRANGE', '-', '+']],
+        whole: () => [
+          ['XRANGE', '-', '+'],
+          ['XINFO', 'GROUPS'],
+        ],
         element: (id) => [['XRANGE', id, id]],
         remove: (id) => ['XDEL', id],
       },

@@ -22,9 +22,8 @@ pub struct Flushed {
     machine: Machine,
     /// The entries of its slot that are not applied yet, and the slot in which they follow.
     rest: (Slot, Batch),
-    /// Whether the flush is a part of a script or a transaction, whose writes the state lacks.
-    pub is_enclosed: bool,
-    /// Whether it lacks the writes of other entries, which a later flush of the slot may remove.
+    /// Whether it may lack writes that a flush has removed: those of the script or transaction that
+    /// has flushed, or those between two flushes of the slot.
     pub lacks_writes: bool,
 }
 
@@ -89,22 +88,21 @@ impl Flushed {
         let (Some(first), Some(last)) =
             (entries.iter().position(flushes), entries.iter().rposition(flushes))
         else {
-            return Self { machine, rest: (slot, batch), is_enclosed: false, lacks_writes: false };
+            return Self { machine, rest: (slot, batch), lacks_writes: false };
         };
         let writes = |it: &Outline| {
             matches!(it.impact, Impact::KeyLock | Impact::Script | Impact::Write) && !is_flush(it)
         };
-        let lacks_writes = entries[first..last].iter().flat_map(|it| &it.commands).any(writes);
-        let is_enclosed = entries[first..=last]
-            .iter()
-            .any(|entry| flushes(entry) && !entry.commands.first().is_some_and(is_flush));
+        let commands = Vec::from_iter(entries[first..=last].iter().flat_map(|it| &it.commands));
+        let last_flush = commands.iter().rposition(|it| may_flush(it)).unwrap_or(0);
+        let lacks_writes = commands[..=last_flush].iter().any(|it| writes(it));
         let (index, offset) = entries[first].place;
         let (mut before, mut rest) = (batch.proposals(), batch.proposals().split_off(index));
         rest[0].commands = before[index].commands.split_off(offset);
         before.truncate(index + usize::from(offset > 0));
         machine.replay(slot, Batch::new(batch.stamp(), &before));
         let rest = (slot.next(), Batch::new(batch.stamp(), &rest));
-        Self { machine, rest, is_enclosed, lacks_writes }
+        Self { machine, rest, lacks_writes }
     }
 
     /// Writes the state as an RDB file. Then it applies the flushes, to see what they remove.

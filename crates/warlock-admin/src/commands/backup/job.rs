@@ -127,18 +127,22 @@ impl Job<'_> {
             // The name warns later users that the file may be incomplete.
             name.as_mut_os_string().push(".unconfirmed");
         }
-        let (file, partial) = self.open(&name)?;
-        let is_importing =
-            async || confirmed && Unfinished::find(&source.client, self.login).await.is_some();
+        // An export finds the marker among the keys.
+        let (is_backup, login) = (self.order.dialect.is_none(), self.login);
+        let is_importing = async || {
+            is_backup && confirmed && Unfinished::find(&source.client, login).await.is_some()
+        };
         // An import may begin or end while the node takes its snapshot.
         let was_importing = is_importing().await;
+        let (file, partial) = self.open(&name)?;
         let offer = source.begin().await?;
         let is_of_import = was_importing || is_importing().await;
         self.is_committed = partial.is_none();
         let (parts, written) = writer::start(file, offer.bytes, self.conversion());
         source.copy(&offer, parts).await?;
         let written = written.await.map_err(|error| failure(&name, &name, error))?;
-        Ok(Done { is_of_import, ..self.finish(&name, partial, written, Some(confirmed))? })
+        let done = self.finish(&name, partial, written, Some(confirmed))?;
+        Ok(Done { is_of_import: is_of_import || done.is_of_import, ..done })
     }
 
     /// Writes the RDB file of a backup.
@@ -195,6 +199,7 @@ impl Job<'_> {
                 .advise("Name your server with --for. --for redis-7.2 accepts the loss."));
         }
         let is_partial = is_lossy || exported.is_some_and(|it| it.lacks_keys());
+        let is_of_import = exported.is_some_and(|it| it.has_import_marker);
         partial.map_or(Ok(()), |partial| partial.finish(self.order.overwrite))?;
         self.output.progress_end();
         if let Written::Backup(VerifiedBackup::Checksums(newer)) = &written {
@@ -206,7 +211,7 @@ impl Job<'_> {
         }
         let is_stdout = matches!(self.target, Target::Stream { is_stdout: true, .. });
         let name = name.to_owned();
-        Ok(Done { name, written, confirmed, is_stdout, is_partial, is_of_import: false })
+        Ok(Done { name, written, confirmed, is_stdout, is_partial, is_of_import })
     }
 }
 

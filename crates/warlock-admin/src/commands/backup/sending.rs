@@ -152,13 +152,12 @@ impl Receiver {
         on_thread(move || {
             let evicted = self.evicted()?;
             self.pass(Pass::Check, &file, output)?;
-            self.pass(Pass::Copy, &file, output).map_err(|it| it.advise(AFTER_A_PART))?;
+            self.pass(Pass::Copy, &file, output)
+                .map_err(|it| unfinished(it.advise(AFTER_A_PART)))?;
             if self.evicted()? != evicted {
                 let message = format!("{} has evicted keys meanwhile", self.server.address);
-                return Err(failure(
-                    message,
-                    "Raise its maxmemory, and export again with --overwrite.",
-                ));
+                let next = "Raise its maxmemory, and export again with --overwrite.";
+                return Err(unfinished(failure(message, next)));
             }
             Ok(self.server.address)
         })
@@ -272,6 +271,11 @@ impl From<warlock_rdb::Error> for Stop {
     fn from(error: warlock_rdb::Error) -> Self {
         Self::Unreadable(error)
     }
+}
+
+/// The server has a part of the keys.
+fn unfinished(failure: Failure) -> Failure {
+    Failure { code: ErrorCode::Unknown, ..failure }
 }
 
 const fn failure(message: String, next: &'static str) -> Failure {

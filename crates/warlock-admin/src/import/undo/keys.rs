@@ -60,9 +60,7 @@ impl Keys {
             };
             let length = (name.len() + payload.len()) as u64;
             flushed_length += length;
-            if selection.pattern.is_none_or(|it| it.matches(&name))
-                && !name.starts_with(b"warlock-admin:")
-            {
+            if selection.pattern.is_none_or(|it| it.matches(&name)) {
                 out.write_all(&name).and_then(|()| out.write_all(&payload)).map_err(failed)?;
                 let name_hash = *Sha256::digest(&name).first_chunk().expect("it has 32 bytes");
                 let (name_length, bytes) = (name.len(), end..end + length);

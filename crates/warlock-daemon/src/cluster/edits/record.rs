@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use warlock_runtime::process::files::{PRIVATE, replace};
 use warlock_store::access::{Declarations, Edit};
-use warlock_wal::APPLIED_FILE;
+use warlock_wal::{APPLIED_FILE, MEMBERSHIP_FILE};
 
 use super::declared::{ABSENT, Declared, digest};
 
@@ -44,6 +44,7 @@ impl Record {
         };
         match fs::read_to_string(directory.join(APPLIED_FILE)) {
             Ok(text) if text == NEW => Self::New,
+            Err(_) if !directory.join(MEMBERSHIP_FILE).exists() => Self::New,
             text => text.ok().and_then(|it| known(&it)).unwrap_or(Self::Unknown),
         }
     }

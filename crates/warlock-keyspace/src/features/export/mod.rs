@@ -117,6 +117,12 @@ impl Output<'_> {
         if self.options.is_functions_only || deadline.is_some_and(|it| self.clock.is_due(it)) {
             return None;
         }
+        // `warlock-admin` records its progress in these keys.
+        let is_import = name == b"warlock-admin:import";
+        if is_import || name.starts_with(b"warlock-admin:undo:") {
+            self.exported.has_import_marker |= is_import;
+            return None;
+        }
         // Nothing could end its session in Redis, so it would stay for ever.
         if deadline.and_then(Deadline::session).is_some() {
             self.exported.session_keys += 1;

@@ -21,6 +21,8 @@ pub struct Exported {
     pub ports: Vec<Ports>,
     /// Streams on which Redis 8.8 and Valkey 9.1 would abort.
     pub padded_streams: u64,
+    /// The state is that of an import that has not finished.
+    pub has_import_marker: bool,
     /// The first of their names.
     padded_names: Vec<String>,
     pub(super) claims: u64,
