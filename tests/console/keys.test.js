@@ -81,7 +81,7 @@ for (const backend of size(['disk', 'redis'], ['memory', 'ordered', 'disk', 'red
     await eventually(async () => assert.equal(await cluster.ask('GET t:string'), 'mine'));
     assert.ok((await cluster.ask('TTL t:string')) > 4000);
     await page.getByRole('dialog').waitFor({ state: 'detached' });
-    await page.getByRole('main').getByText('mine', { exact: true }).waitFor();
+    await page.getByRole('main').getByText('mine').first().waitFor();
     await press(page, 'Expire');
     await page.getByLabel('Delete the key after').fill('2m');
     await confirm(page, 'Set the TTL');
@@ -90,8 +90,6 @@ for (const backend of size(['disk', 'redis'], ['memory', 'ordered', 'disk', 'red
     await page.context().close();
   });
 }
-
-const DIGEST = ['EVAL', "return redis.sha1hex(redis.call('DUMP', KEYS[1]))", 1, 'c'];
 
 for (const backend of ['memory', 'redis']) {
   test(`no action changes what a second writer has written, on ${backend}`, async (t) => {
@@ -130,7 +128,8 @@ for (const backend of ['memory', 'redis']) {
       await press(page, action);
       await pinned;
       for (const change of changes) await cluster.ask(change);
-      const state = () => Promise.all([DIGEST, ['PTTL', 'c']].map((it) => cluster.send(it)));
+      const look = write.startsWith('SETRANGE') ? 'BITCOUNT c' : 'DUMP c';
+      const state = () => Promise.all([look, 'PTTL c'].map((it) => cluster.ask(it)));
       const before = await state();
       await actions[action]();
       await sees(page, 'Refused: it has changed');

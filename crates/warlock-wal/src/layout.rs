@@ -25,6 +25,7 @@ pub const ENROL_ADMIN_FILE: &str = "enrol-admin";
 pub(crate) const LOCK_FILE: &str = "lock";
 /// Its space is for a full disk, its content for nobody.
 pub(crate) const RESERVE_FILE: &str = "reserve";
+/// The membership that the node has last recorded. A new directory lacks it.
 pub const MEMBERSHIP_FILE: &str = "membership";
 pub(crate) const LOG_END_FILE: &str = "log-end";
 /// The initial state of a new cluster, until it is installed as a snapshot.

@@ -205,6 +205,9 @@ fn an_undo_evicts_only_with_consent() {
     assert_says(&refused(node, &words), &["the keys need about", "--evict"]);
     assert_eq!(client.text(&["DBSIZE"]), "500");
     assert_says(&done(node, &[&words[..], &["--evict"]].concat()), &["500 keys copied back"]);
+    client.ok(&["FLUSHDB"]);
+    // An undo finds later flushes by this text.
+    assert_says(&client.text(&["WARLOCK", "AUDIT", "1"]), &["\"FLUSHDB", "database 0 "]);
 }
 
 #[test]

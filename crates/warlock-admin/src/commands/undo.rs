@@ -107,7 +107,7 @@ pub(super) async fn undo(
         pattern: request.pattern.as_deref(),
         prefix: request.prefix.as_deref(),
         takes_payloads: !on_redis.contains(&true),
-        may_resume: !is_flushed_since(&earlier, &begins),
+        may_resume: !is_flushed_since(&earlier, &begins, &databases),
     };
     let options = client.options();
     let mut copy = Copy::new((&options.addresses, login), options.call_timeout, selection, file)?;
@@ -129,17 +129,21 @@ pub(super) async fn undo(
     note(format!("{finished}: {} copied", counted(tally.copied + tally.under_prefix, "key")))
         .await?;
     copy.conclude()?;
-    if is_flushed_since(&acts(client).await?, &begins) {
+    if is_flushed_since(&acts(client).await?, &begins, &databases) {
         let message = "a database was flushed during the undo, so keys may be missing again";
         return Err(Failure::new(ErrorCode::Unknown, message).advise("Repeat it with --again."));
     }
     Ok(summarize(&tally, left_out.as_deref(), request, output))
 }
 
-/// Whether a flush follows the last act that has this text.
-fn is_flushed_since(acts: &[(u64, String)], text: &str) -> bool {
+/// Whether one of the databases was flushed after the last act that has this text.
+fn is_flushed_since(acts: &[(u64, String)], text: &str, databases: &[u8]) -> bool {
+    let empties = |act: &str| {
+        let names = |database| act.contains(&format!("database {database} "));
+        act.starts_with("FLUSHALL") || (act.starts_with("FLUSHDB") && databases.iter().any(names))
+    };
     let last = acts.iter().rposition(|it| it.1.contains(text));
-    last.is_some_and(|last| acts[last..].iter().any(|it| it.1.starts_with("FLUSH")))
+    last.is_some_and(|last| acts[last..].iter().any(|it| empties(&it.1)))
 }
 
 fn summarize(tally: &Tally, left_out: Option<&str>, request: &Undo, output: &Output) -> ExitCode {
