@@ -240,13 +240,18 @@ fn wait_counts_the_followers_that_hold_the_write() {
 }
 
 #[test]
-fn read_only_scripts_and_transactions_see_each_write_and_take_no_slot() {
+fn read_only_scripts_guards_and_transactions_see_each_write_and_take_no_slot() {
     const ROUNDS: i64 = 100;
     const SCRIPT: [&str; 3] = ["EVAL_RO", "return redis.call('GET', 'k')", "0"];
     let mut cluster = Cluster::start();
     let master = cluster.master();
     let mut clients = [1, 2, 3].map(|id| cluster.node(id).connect());
+    let token = clients[0].text(&["LOCK.ACQUIRE", "job", "me", "PX", "600000"]);
     let read = |client: &mut Client| {
+        client.ok(&["READONLY", "ANY"]);
+        let guarded = client.text(&["LOCK.GUARD", "job", &token, "GET", "k"]);
+        client.ok(&["READWRITE"]);
+        assert_eq!(guarded, client.text(&["GET", "k"]));
         client.ok(&["MULTI"]);
         client.ok(&["GET", "k"]);
         [client.text(&["EXEC"]), client.text(&SCRIPT)]

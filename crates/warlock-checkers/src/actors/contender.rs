@@ -27,6 +27,8 @@ pub enum Move {
     Cancel(DeedId),
     /// Count up under the token; gives the count.
     Use(DeedId),
+    /// Read under the token, which takes no slot.
+    Look(DeedId),
     /// Have the lock last so many milliseconds from now.
     Extend(DeedId, u64),
     /// Give the lock back.
@@ -88,7 +90,8 @@ impl Actor {
         let session = self.contest.session.filter(|id| fate(*id).number().is_some());
         let of_lock = match self.contest.take.map(|(take, told)| (take, fate(told))) {
             Some((take, Fate::Number(_))) => match self.random.below(10) {
-                0..5 => Move::Use(take),
+                0..4 => Move::Use(take),
+                4 => Move::Look(take),
                 5 => Move::Extend(take, self.random.pick(&[100, 1500])),
                 6..9 => Move::Release(take),
                 _ => Move::Take(self.claim(session)),
@@ -119,6 +122,7 @@ impl Actor {
                 self.contest.take = None;
             }
             (Move::Release(take), _) => {
+                self.make(Move::Look(take), now_ns, journal);
                 self.make(Move::Use(take), now_ns, journal);
                 if journal.deed(take).fate == Fate::Unknown {
                     self.contest.repeated = Some(take);
@@ -169,6 +173,7 @@ impl Actor {
                 format!("LOCK.CANCEL {} {take}", name(take))
             }
             Move::Use(take) => format!("LOCK.GUARD {} {token} INCR uses", name(take)),
+            Move::Look(take) => format!("LOCK.GUARD {} {token} TYPE uses", name(take)),
             Move::Extend(take, ms) => format!("LOCK.EXTEND {} {token} {ms}", name(take)),
             Move::Release(take) => format!("LOCK.RELEASE {} {token}", name(take)),
             Move::Run(Effort::Short) => format!("EVAL {SCRIPT} 0 0 0"),

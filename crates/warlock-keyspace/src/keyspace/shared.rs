@@ -8,7 +8,9 @@ pub mod unsettled;
 pub mod usage;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{
+    AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering,
+};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -79,6 +81,8 @@ pub struct Shared {
     pub(crate) read_views: ReadViews,
     pub usage: Usage,
     pub unsettled: UnsettledHashes,
+    /// Whether a request waited for a lock after the last batch.
+    pub has_lock_waiters: AtomicBool,
     /// Made when the first batch is pending; no part of the state.
     pub pending: OnceLock<Marks>,
 }
@@ -234,6 +238,7 @@ impl Shared {
             read_views: ReadViews::default(),
             usage: Usage::default(),
             unsettled: UnsettledHashes::default(),
+            has_lock_waiters: AtomicBool::new(false),
             pending: OnceLock::new(),
             reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
         };
@@ -403,6 +408,9 @@ impl Shared {
         let mut counts = self.counts.write();
         counts.holdings.update(state);
         counts.clients = state.clients.client_counts();
+        if (locks.waiting > 0) != (counts.locks.waiting > 0) {
+            self.has_lock_waiters.store(locks.waiting > 0, Ordering::Relaxed);
+        }
         counts.locks = locks;
         counts.etcd = state.etcd.counts;
         counts.memory.update(state);

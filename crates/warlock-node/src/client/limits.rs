@@ -192,6 +192,9 @@ pub const CHUNK_HELD_MAX: Span = Span::from_millis(2);
 /// The same for a chunk that has nothing but renewals of sessions.
 pub(crate) const UNHURRIED_HELD_MAX: Span = Span::from_millis(10);
 
+/// How long a request for a lock that others already wait for may wait to share a slot.
+pub(crate) const QUEUEING_HELD_MAX: Span = Span::from_millis(1);
+
 /// A worker polls for the answers to at most this many commands. More share the cost of a wake-up.
 pub(crate) const POLLED_COMMANDS_MAX: usize = 4;
 

@@ -1,4 +1,5 @@
-//! Answers *compound reads* outside the log: scripts and transactions that change nothing.
+//! Answers *compound reads* outside the log: scripts, transactions and guarded commands that change
+//! nothing.
 //!
 //! This is only a shortcut. Whatever it cannot answer exactly as the log would, or not within a
 //! small budget, leaves no trace and goes to the log.
@@ -24,9 +25,10 @@ use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
 
 use super::reader::{ReadOutcome, Reader, TRIES};
 use crate::commands::executor::{Executor, answer_here};
+use crate::commands::locks::require_token;
 use crate::commands::observer::Observer;
 use crate::commands::script_catalog::Catalog;
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Group};
 use crate::commands::step::Step;
 
 /// Answers the compound reads of one thread. Each sees the state between two steps of the log.
@@ -39,9 +41,9 @@ pub struct CompoundReader {
 /// A request of several commands.
 #[derive(Clone, Copy, Debug)]
 pub enum Compound<'a> {
-    /// A [checked](Reader::check) request of a command that [runs one](CommandSpec::runs_script).
+    /// A [checked](Reader::check) request of a command that [runs others](CommandSpec::runs_others).
     /// The caller decides whether the user may run that command (A2).
-    Script(&'a CommandSpec, Request<'a>),
+    Command(&'a CommandSpec, Request<'a>),
     /// What `EXEC` would send to the log.
     Transaction(&'a Transaction),
 }
@@ -103,9 +105,11 @@ impl CompoundReader {
         self.runner.executor.scripts.read_keys.take().unwrap_or_default()
     }
 
-    /// Whether a checked request is worth trying, as a script or as a part of a transaction. A
-    /// script has to be in the state, and to promise that it changes nothing.
+    /// Whether a checked request is worth trying, by itself or as a part of a transaction. A script
+    /// has to be in the state, and to promise that it changes nothing.
     pub fn admits(&mut self, spec: &CommandSpec, request: &Request<'_>) -> bool {
+        let guarded = self.runner.guarded(&self.shared, spec, request);
+        let (spec, request) = guarded.as_ref().map_or((spec, request), |it| (it.0, &it.1));
         match spec.runs_script() {
             _ if !self.has_keys() => false,
             true => self.runner.catalog.find(&self.shared, (spec, request), true).is_some(),
@@ -200,7 +204,7 @@ impl Runner {
     ) -> Result<(), Obstacle> {
         self.digest = None;
         match compound {
-            Compound::Script(spec, request) => self.execute(scope, (spec, request), None, reply),
+            Compound::Command(spec, request) => self.execute(scope, (spec, request), None, reply),
             Compound::Transaction(transaction) => self.transact(scope, transaction, reply)?,
         }
         Self::check(scope, reply)?;
@@ -236,7 +240,21 @@ impl Runner {
     fn admit(&self, scope: &Scope<'_>, request: &Request<'_>) -> Option<&'static CommandSpec> {
         let spec = self.executor.commands.check(scope.shared, request).ok()?;
         self.executor.judge(scope, (spec, request)).ok()?;
-        (spec.runs_script() || spec.suits_compound(request, scope.shared)).then_some(spec)
+        (spec.runs_others() || spec.suits_compound(request, scope.shared)).then_some(spec)
+    }
+
+    /// The script or the read of data inside a `LOCK.GUARD`.
+    fn guarded<'r>(
+        &self,
+        shared: &Shared,
+        spec: &CommandSpec,
+        request: &Request<'r>,
+    ) -> Option<(&'static CommandSpec, Request<'r>)> {
+        let request = spec.wrapped(request).filter(|_| spec.is_guard())?;
+        let spec = self.executor.commands.check(shared, &request).ok()?;
+        let is_read = spec.class == Class::Read && spec.group != Group::Etcd;
+        let suits = spec.runs_script() || (is_read && spec.suits_compound(&request, shared));
+        suits.then_some((spec, request))
     }
 
     /// Executes one command. The observer is told of it if it has a `context`.
@@ -251,10 +269,19 @@ impl Runner {
         scope.seed ^= self.draws.wrapping_mul(ODD);
         scope.begin_read();
         reply.begin_part();
-        let (mut step, executor) = (Step::new(scope, request, reply), &mut self.executor);
-        let begun = context.and_then(|context| step.begin_observed(executor, spec, context));
+        let mut step = Step::new(scope, request, reply);
+        let begun = context.and_then(|it| step.begin_observed(&mut self.executor, spec, it));
         match spec.class {
-            Class::Read => step.execute(executor, spec),
+            Class::Write if spec.is_guard() => {
+                match self.guarded(step.scope.shared, spec, &request) {
+                    Some(guarded) => match require_token(&mut step) {
+                        Ok(()) => self.execute(step.scope, guarded, None, step.reply),
+                        refusal => step.conclude(spec, refusal),
+                    },
+                    None => step.scope.compound.obstruct(Obstacle::Unsuited),
+                }
+            }
+            Class::Read => step.execute(&mut self.executor, spec),
             Class::Connection(command) => answer_here(&mut step, command),
             Class::Write => {
                 if let Some(outlook) = step.scope.outlook {
@@ -264,7 +291,7 @@ impl Runner {
                 let (shared, may_compile) = (step.scope.shared, step.scope.locks.is_empty());
                 match self.catalog.find(shared, (spec, &request), may_compile) {
                     Some((script, digest)) if *self.digest.get_or_insert(digest) == digest => {
-                        let outcome = script.run(&mut step, executor);
+                        let outcome = script.run(&mut step, &mut self.executor);
                         step.conclude(spec, outcome);
                     }
                     Some(_) => step.scope.compound.obstruct(Obstacle::Changed),
@@ -272,7 +299,7 @@ impl Runner {
                 }
             }
         }
-        step.end_observed(executor, begun);
+        step.end_observed(&mut self.executor, begun);
     }
 
     /// Fails if there is no point in going on.

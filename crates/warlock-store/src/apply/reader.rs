@@ -17,6 +17,7 @@ use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_data::log::transaction::Transaction;
 use warlock_data::storage::StorageKind;
+use warlock_keyspace::features::locks::Locks;
 use warlock_keyspace::keyspace::counts::Lookups;
 use warlock_keyspace::keyspace::pending::Outlook;
 use warlock_keyspace::keyspace::prefetch;
@@ -85,6 +86,7 @@ impl Reader {
     pub fn meets_offer(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
         let (unsettled, mut is_met) = (&self.shared.unsettled, false);
         if !unsettled.is_empty() {
+            let (spec, request) = spec.innermost(&request).unwrap_or((spec, request));
             spec.visit_keys(request, |key, _| is_met |= unsettled.contains(self.hash(key)));
         }
         is_met
@@ -238,6 +240,18 @@ impl Reader {
             }
             _ => spec.only_reads(request),
         }
+    }
+
+    /// Whether a request for a lock will probably only join others in its queue.
+    #[must_use]
+    #[inline]
+    pub fn only_queues(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
+        let has_waiter = |name| {
+            let scope = &mut Scope::of_reader(&self.shared, 0, 0, None);
+            matches!(Locks::with(scope, |locks| locks.queues().first_waiting(name)), Ok(Some(_)))
+        };
+        self.shared.has_lock_waiters.load(Ordering::Relaxed)
+            && commands::locks::awaited_name(spec, request).is_some_and(has_waiter)
     }
 
     /// Has reads refused whose reply would be longer than so many bytes.

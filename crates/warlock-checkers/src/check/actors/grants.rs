@@ -35,6 +35,7 @@ fn grants(journal: &Journal) -> Vec<Grant<'_>> {
             | Move::Renew(_)
             | Move::Bind(_)
             | Move::Peek(_)
+            | Move::Look(_)
             | Move::Close(_)
             | Move::Extend(..)
             | Move::Release(_)

@@ -28,7 +28,7 @@ pub(super) fn as_long_as_asked(journal: &Journal, bound: &TtlBound) -> Result<()
             Move::Peek(session) => (session, None, is_gone && bound_keys.contains(&session)),
             Move::Take(claim) => (id, claim.ttl_ms, false),
             Move::Extend(take, ttl_ms) => (take, Some(ttl_ms), is_gone),
-            Move::Use(take) => (take, None, is_gone),
+            Move::Use(take) | Move::Look(take) => (take, None, is_gone),
             Move::Close(it) | Move::Release(it) => (it, None, is_gone),
             // The owner may have asked for the lock anew, though not with a session that is over.
             Move::Retake(take) | Move::Cancel(take) => match journal.claim(take).session {

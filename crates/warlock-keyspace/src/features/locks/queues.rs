@@ -140,7 +140,8 @@ impl Queues<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn first_waiting(&mut self, name: &[u8]) -> Outcome<Option<u64>> {
+    /// The number of the oldest claim that is not admitted at a name.
+    pub fn first_waiting(&mut self, name: &[u8]) -> Outcome<Option<u64>> {
         self.view(name, |line| line.iter_from(admitted_in(line)).next().map(|it| number_of(it.1)))
     }
 

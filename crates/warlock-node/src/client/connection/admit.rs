@@ -130,8 +130,7 @@ fn redirection(
         spec.class == Class::Read || (spec.runs_script() && spec.has_flag(Flag::ReadOnly));
     let is_stale_read = is_read && state.reads != ReadLevel::Linearizable;
     // Warlock's own clients know that any node will do.
-    let knows_better = || state.client.names().library.starts_with("warlock-");
-    if is_stale_read || node.shared.lease.held(|| node.now).is_some() || knows_better() {
+    if is_stale_read || node.shared.lease.held(|| node.now).is_some() || state.is_own_client() {
         return None;
     }
     let (status, slot) = (node.status(), key_slot(spec.keys_named(&request).first()?));

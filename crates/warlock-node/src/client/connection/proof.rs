@@ -45,7 +45,7 @@ pub(super) fn proof_needed(
     let is_read = !is_queued && command.route(request) == Route::Read;
     let is_compound = || match state.transaction.as_read() {
         Some(_) => command.spec.has(Property::ExecutesTransaction),
-        None => !is_queued && command.spec.runs_script(),
+        None => !is_queued && command.spec.runs_others(),
     };
     let required = Some(Proof::Required(ReadLevel::Linearizable));
     let is_empty = || turn.shared.store.next_slot() <= 1;

@@ -48,9 +48,10 @@ fn queue_for_log(
     if spec.wrapper == Some(Wrapper::Once) {
         return Err(CommandSpec::ONCE_QUEUED);
     }
+    let has_one_level = state.level_for(spec) == state.reads;
     let transaction = &mut state.transaction;
     transaction.note_demand(Demand::of(spec, request));
-    transaction.note_suitability(|| turn.compounds.admits(spec, request));
+    transaction.note_suitability(|| has_one_level && turn.compounds.admits(spec, request));
     if spec.class == Class::Read || spec.group == Group::Scripting {
         transaction
             .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());

@@ -51,7 +51,7 @@ pub(super) fn show_to_monitors(
         let peer = state.client.peer().monitored();
         let line = monitor_line(state.database.into(), &peer, request);
         // A script comes before its commands, and `EXEC` after them.
-        let place = if spec.runs_script() { 0 } else { lines.len() };
+        let place = if spec.runs_others() { 0 } else { lines.len() };
         lines.insert(place, Bulletin::Monitored(line));
     }
     lines.into_iter().for_each(|line| turn.subscribers.broadcast(line));

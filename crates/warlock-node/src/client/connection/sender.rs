@@ -59,6 +59,9 @@ impl Sender<'_> {
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }
         turn.batcher.note_urgency(spec.routing.is_unhurried);
+        if head.arrival.is_some() && turn.shared.store.only_queues(spec, request) {
+            turn.batcher.note_queueing(turn.now);
+        }
         self.note_peer(turn);
         self.submit(named, head, request.args(), entry, turn);
     }

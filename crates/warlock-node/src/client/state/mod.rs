@@ -87,6 +87,16 @@ impl ConnectionState {
         }
     }
 
+    /// How stale a read with this command may be. A guard ignores `READONLY`.
+    pub(super) fn level_for(&self, spec: &CommandSpec) -> ReadLevel {
+        if spec.is_guard() { ReadLevel::Linearizable } else { self.reads }
+    }
+
+    /// Whether the client is one of Warlock's libraries.
+    pub(super) fn is_own_client(&self) -> bool {
+        self.client.names().library.starts_with("warlock-")
+    }
+
     /// Remembers the last command, for `CLIENT LIST`.
     pub(super) fn note_command(&mut self, spec: &'static CommandSpec, request: Request<'_>) {
         self.command = spec.specific(&request).unwrap_or(spec).name;

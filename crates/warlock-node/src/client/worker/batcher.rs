@@ -15,7 +15,7 @@ use super::reads::Reads;
 use crate::api::worker::{Caller, Chunk, ConnectionId, WorkerRequest};
 use crate::client::limits::{
     CHUNK_COMMANDS, CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits,
-    POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
+    POLLED_COMMANDS_MAX, QUEUEING_HELD_MAX, UNHURRIED_HELD_MAX,
 };
 use crate::scheduler::Permit;
 use crate::scheduler::window::Window;
@@ -36,6 +36,8 @@ pub(crate) struct Batcher {
     peer: Option<String>,
     /// How many commands of the chunk are not urgent.
     unhurried: usize,
+    /// When the first of them came that only queues for a lock.
+    first_queueing: Option<Instant>,
     /// From so many bytes on a command is long, and the bytes of those in the chunk.
     long_command: usize,
     whole_bytes: usize,
@@ -63,6 +65,7 @@ impl Batcher {
             permits: Vec::new(),
             peer: None,
             unhurried: 0,
+            first_queueing: None,
             long_command: limits.long_command,
             whole_bytes: 0,
             remote_reads: None,
@@ -134,6 +137,12 @@ impl Batcher {
         self.unhurried += usize::from(is_unhurried);
     }
 
+    /// Records that the next command that is submitted only queues for a lock.
+    pub(crate) fn note_queueing(&mut self, now: Instant) {
+        self.unhurried += 1;
+        self.first_queueing.get_or_insert(now);
+    }
+
     /// Has `push` add a read to the batch for a remote backend, and returns its encoded length.
     pub(crate) fn add_remote_read(
         &mut self,
@@ -192,10 +201,17 @@ impl Batcher {
     /// overlap.
     ///
     /// Session renewals wait longer, and even if nothing is in flight: thousands a second that
-    /// arrive one by one would otherwise keep the log busy all the time.
+    /// arrive one by one would otherwise keep the log busy all the time. So does a request that
+    /// only queues for a lock: in a slot of its own, it would hold up the release that follows.
     pub(super) fn held_until(&self, now: Instant) -> Option<Instant> {
         let is_unhurried = self.unhurried >= self.calls.len();
-        let until = self.sent.after(if is_unhurried { UNHURRIED_HELD_MAX } else { CHUNK_HELD_MAX });
+        let usual = self.sent.after(CHUNK_HELD_MAX);
+        let until = match self.first_queueing.map(|it| it.after(QUEUEING_HELD_MAX)) {
+            _ if !is_unhurried => usual,
+            Some(until) if self.unanswered > 0 => until.max(usual),
+            Some(until) => until,
+            None => self.sent.after(UNHURRIED_HELD_MAX),
+        };
         let holds = !self.calls.is_empty()
             && (self.unanswered > 0 || is_unhurried)
             && self.entries.len() < CHUNK_HELD_LENGTH
@@ -252,7 +268,7 @@ impl Batcher {
         self.unanswered += chunk.calls.len();
         let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();
         self.awaited = is_lone.then_some((Awaited::Answer, now));
-        (self.sent, self.unhurried) = (now, 0);
+        (self.sent, self.unhurried, self.first_queueing) = (now, 0, None);
         if !has_parts {
             self.window.note_chunk(now);
         }

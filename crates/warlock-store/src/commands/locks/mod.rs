@@ -340,12 +340,23 @@ fn guard(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     if !is_on_data || spec.is_subscription() || wraps || spec.group == Group::Etcd {
         return refuse("ERR only a command on data, or a script, can be guarded");
     }
-    if !mutant!(GuardAsksNothing) {
-        held(step)?;
-    }
+    require_token(step)?;
     (step.request, step.block_mode) = (request, BlockMode::Never);
     host.run(step, spec);
     Ok(())
+}
+
+/// Refuses a `LOCK.GUARD` whose token does not hold the lock.
+#[inline]
+pub(crate) fn require_token(step: &mut Step<'_, '_, '_>) -> Outcome {
+    if mutant!(GuardAsksNothing) { Ok(()) } else { held(step).map(drop) }
+}
+
+/// The name of the lock for which a request would wait.
+pub(crate) fn awaited_name<'r>(spec: &CommandSpec, request: Request<'r>) -> Option<&'r [u8]> {
+    let name = request.arg(1).filter(|_| spec.routing.target == Some(LockTarget::Claim))?;
+    let (_, waiting) = parse_claim(Args::new(request, 1)).ok()?;
+    (!matches!(waiting, Waiting::None)).then_some(name)
 }
 
 fn check_token(step: &mut Step<'_, '_, '_>) -> Outcome {

@@ -25,6 +25,20 @@ impl Wrapper {
 }
 
 impl CommandSpec {
+    /// Whether it is `LOCK.GUARD`.
+    #[must_use]
+    #[inline]
+    pub fn is_guard(&self) -> bool {
+        self.wrapper == Some(Wrapper::Guard)
+    }
+
+    /// Whether it runs a script or guards a command. It only reads if that does.
+    #[must_use]
+    #[inline]
+    pub fn runs_others(&self) -> bool {
+        self.runs_script() || self.is_guard()
+    }
+
     /// The words of the command that `request` wraps, if this is a wrapper. To ask what a request
     /// does, use [`innermost`](Self::innermost).
     #[must_use]

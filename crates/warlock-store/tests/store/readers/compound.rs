@@ -35,7 +35,7 @@ impl Side {
     fn script_of(&mut self, words: &[&[u8]]) -> Option<String> {
         with_request(words, |request| {
             let spec = spec_of(request);
-            self.read(Compound::Script(spec, *request))
+            self.read(Compound::Command(spec, *request))
         })
     }
 
@@ -185,6 +185,45 @@ fn a_transaction_replies_as_in_the_log() {
         assert!(expected.ends_with("+OK\r\n$5\r\nother\r\n$4\r\nword\r\n"), "{expected}");
         assert_eq!(Side::of(&replica.reader).transact(&lines), Some(expected));
     }
+}
+
+#[test]
+fn a_guarded_read_replies_as_in_the_log() {
+    for turn in 0..3 {
+        let mut replica = filled(turn);
+        let token = logged(&mut replica, &["LOCK.ACQUIRE", "job", "me", "PX", "5000"]);
+        let (token, mut side) = (token[1..].trim(), Side::of(&replica.reader));
+        let guarded = |token, line| [&["LOCK.GUARD", "job", token][..], line].concat();
+        let script = ["EVAL_RO", "return redis.call('GET', 's')", "0"];
+        for line in [&["GET", "s"][..], &["HGET", "s", "f"], &["HGETALL", "h"], &script] {
+            for words in [token, "1", "x"].map(|token| guarded(token, line)) {
+                let expected = logged(&mut replica, &words);
+                with_request(&bytes(&words), |it| assert!(side.compounds.admits(spec_of(it), it)));
+                assert_eq!(side.script(&words), Some(expected), "{words:?}");
+            }
+        }
+        for line in [&["DEL", "s"][..], &["EVAL", "return 1", "0"], &["PING"], &["GET"]] {
+            assert_eq!(side.script(&guarded(token, line)), None, "{line:?}");
+        }
+        side.now_us += 6_000_000;
+        assert_eq!(side.script(&guarded(token, &["GET", "h"])), None, "only the log ends a lock");
+    }
+}
+
+#[test]
+fn only_a_request_behind_other_waiters_counts_as_queueing() {
+    let mut replica = filled(0);
+    let queues = |replica: &Replica, line: &str| {
+        with_request(&words_of(line), |it| replica.reader.only_queues(spec_of(it), *it))
+    };
+    for owner in ["holder", "waiter"] {
+        let line = format!("LOCK.ACQUIRE job {owner} PX 5000 QUEUE 0");
+        assert!(!queues(&replica, &line));
+        apply(&mut replica, &line);
+    }
+    assert!(queues(&replica, "LOCK.ACQUIRE job third PX 5000 QUEUE 0"));
+    assert!(!queues(&replica, "LOCK.ACQUIRE job third PX 5000"));
+    assert!(!queues(&replica, "LOCK.ACQUIRE other third PX 5000 QUEUE 0"));
 }
 
 #[test]

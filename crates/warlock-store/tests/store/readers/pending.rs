@@ -131,7 +131,7 @@ impl Holder {
                 counts_uses: true,
                 reply_max: usize::MAX,
             };
-            let (script, lookups) = (Compound::Script(spec, *request), &mut Lookups::default());
+            let (script, lookups) = (Compound::Command(spec, *request), &mut Lookups::default());
             Some(match way {
                 Way::InScript => self.compounds.read_beside(script, &asking, outlook, reply),
                 _ => reader.read_beside(spec, (user, 0), request, at, reply, lookups),

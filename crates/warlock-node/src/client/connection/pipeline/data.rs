@@ -61,15 +61,15 @@ impl Pipeline {
         }
     }
 
-    /// Whether a request for the log is a script to be tried beside it first.
+    /// Whether a request for the log is a script or a guard to be tried beside it first.
     #[inline]
-    pub(super) fn is_reading_script(
+    pub(super) fn is_compound_read(
         &mut self,
         spec: &CommandSpec,
         request: Request<'_>,
         turn: &mut Turn,
     ) -> bool {
-        if !spec.runs_script() || self.has_permit() || !turn.compounds.admits(spec, request) {
+        if !spec.runs_others() || self.has_permit() || !turn.compounds.admits(spec, request) {
             return false;
         }
         let follows = self.scripts_following > 0 && self.awaits_log();
@@ -77,7 +77,7 @@ impl Pipeline {
         !follows
     }
 
-    pub(super) fn read_script(
+    pub(super) fn read_compound(
         &mut self,
         spec: &'static CommandSpec,
         request: Request<'_>,
@@ -85,7 +85,7 @@ impl Pipeline {
     ) -> Step {
         self.state.note_command(spec, request);
         self.scripts_following = 0;
-        match self.reader().read_compound(Some(Compound::Script(spec, request)), turn) {
+        match self.reader().read_compound(Some(Compound::Command(spec, request)), turn) {
             Verdict::Answered => Step::Done,
             Verdict::Unanswered(step) => step,
             Verdict::NeedsLog => {
@@ -120,7 +120,7 @@ impl Pipeline {
     pub(super) fn execute(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
         let transaction = &self.state.transaction;
         let meets_offer =
-            |it| turn.shared.store.transaction_meets_offer(it) && self.waits_for_offers();
+            |it| turn.shared.store.transaction_meets_offer(it) && self.waits_for_offers(exec.spec);
         // A serial is used in the log, also by a transaction of reads.
         let is_read = exec.spec.has(Property::ExecutesTransaction)
             && !self.has_permit()
@@ -153,8 +153,8 @@ impl Pipeline {
     }
 
     /// Whether a read of an offered key goes to the log. One that may be stale need not.
-    pub(super) fn waits_for_offers(&self) -> bool {
-        self.state.reads == ReadLevel::Linearizable
+    pub(super) fn waits_for_offers(&self, spec: &CommandSpec) -> bool {
+        self.state.level_for(spec) == ReadLevel::Linearizable
     }
 
     /// Whether a read that holds up a write goes to the log instead of waiting. They then cost one

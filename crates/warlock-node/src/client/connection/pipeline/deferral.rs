@@ -106,7 +106,7 @@ impl Pipeline {
                     && proof_needed(&self.state, *command, request, false, turn).is_some())
         });
         let mut only_reads =
-            |it: Command| it.spec.runs_script() && turn.compounds.admits(it.spec, request);
+            |it: Command| it.spec.runs_others() && turn.compounds.admits(it.spec, request);
         match command.map(|command| command.route(request)) {
             _ if self.state.transaction.is_open() => DeferredKind::Local,
             // In the log it would delay everybody.

@@ -162,9 +162,10 @@ impl Pipeline {
     /// Answers a request that was not found or not admitted.
     pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
         let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
-        // The gateway sends a transaction in one piece. Without `MULTI`, its commands would run.
-        if self.state.login.origin().is_gateway
-            && spec.is_some_and(|it| it.has(Property::BeginsTransaction))
+        // Warlock's own clients send a transaction in one piece. Without `MULTI`, its commands
+        // would run.
+        if spec.is_some_and(|it| it.has(Property::BeginsTransaction))
+            && (self.state.login.origin().is_gateway || self.state.is_own_client())
         {
             self.state.transaction.begin(self.state.database);
         }
@@ -200,11 +201,11 @@ impl Pipeline {
             return self.queue(command, request, turn);
         }
         match route {
-            Route::Log if !self.is_reading_script(spec, request, turn) => {
+            Route::Log if !self.is_compound_read(spec, request, turn) => {
                 self.write(spec, request, turn)
             }
             Route::Read | Route::Log
-                if turn.shared.store.meets_offer(spec, request) && self.waits_for_offers() =>
+                if turn.shared.store.meets_offer(spec, request) && self.waits_for_offers(spec) =>
             {
                 self.write(spec, request, turn)
             }
@@ -222,7 +223,7 @@ impl Pipeline {
                 Step::Waits(Reason::Order)
             }
             Route::Read => self.read(spec, request, turn),
-            Route::Log => self.read_script(spec, request, turn),
+            Route::Log => self.read_compound(spec, request, turn),
             Route::Here(Needs::Transaction) => self.execute(command, request, turn),
             Route::Here(needs) => {
                 let start = if command.is_immediate() { Start::Immediate } else { Start::Alone };

@@ -1,5 +1,5 @@
-//! Answers scripts and transactions that change nothing from the local store, like any read. What
-//! the store declines goes to the log.
+//! Answers scripts, guards and transactions that change nothing from the local store, like any
+//! read. What the store declines goes to the log.
 
 use warlock_paxos::mutant;
 use warlock_resp::ReplyWriter;
@@ -14,20 +14,24 @@ use crate::client::worker::Turn;
 use crate::statistics::SlowCommand;
 
 impl LocalReader<'_> {
-    /// Tries a script, or else the open transaction.
+    /// Tries a command, or else the open transaction.
     pub(crate) fn read_compound(
         &mut self,
-        script: Option<Compound<'_>>,
+        command: Option<Compound<'_>>,
         turn: &mut Turn,
     ) -> Verdict {
-        let (now_us, level) = (turn.log_time_us(), self.state.reads);
+        let level = match command {
+            Some(Compound::Command(spec, _)) => self.state.level_for(spec),
+            Some(Compound::Transaction(_)) | None => self.state.reads,
+        };
+        let now_us = turn.log_time_us();
         let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
         if permit.is_none() && !mutant!(CompoundReadStale) {
             return Verdict::Unanswered(self.await_read_index(turn));
         }
         let state = &self.state;
         let transaction = || state.transaction.as_read().map(Compound::Transaction);
-        let Some(compound) = script.or_else(transaction) else { return Verdict::NeedsLog };
+        let Some(compound) = command.or_else(transaction) else { return Verdict::NeedsLog };
         let asking = Asking {
             access: state.login.access(),
             user: state.login.user(),

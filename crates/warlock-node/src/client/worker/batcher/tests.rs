@@ -122,3 +122,17 @@ fn a_single_client_never_waits() {
     let slowest_round = READ + SYNC + SLOT + APPLY + WRITE + 60 + 83;
     assert!(log.writes >= 100_000 / slowest_round, "{} writes", log.writes);
 }
+
+#[test]
+fn a_request_that_only_queues_waits_a_moment_for_the_release() {
+    let (mut batcher, now) = (Batcher::new(0, 1, &Limits::DEFAULT), Instant::from_nanos(1 << 40));
+    let caller = Caller { connection: ConnectionId(1), protocol: Protocol::Resp2 };
+    let submit = |batcher: &mut Batcher, name: &[u8]| {
+        batcher.submit(caller, Head::command(0), [name].into_iter(), false, now);
+        batcher.held_until(now)
+    };
+    batcher.note_queueing(now);
+    assert_eq!(submit(&mut batcher, b"LOCK.ACQUIRE"), Some(now.after(QUEUEING_HELD_MAX)));
+    assert_eq!(batcher.held_until(now.after(QUEUEING_HELD_MAX)), None);
+    assert_eq!(submit(&mut batcher, b"LOCK.RELEASE"), None);
+}
