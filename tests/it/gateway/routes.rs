@@ -24,6 +24,7 @@ fn check_all(backend: &str) {
     commands::the_status_tells_whether_it_was_executed(node);
     commands::no_command_changes_or_holds_up_a_shared_connection(node);
     commands::a_serial_is_used_exactly_by_a_200(node);
+    commands::a_pipeline_runs_in_order_and_once(node);
     commands::a_list_without_the_right_to_multi_executes_nothing(node);
     commands::renewals_pass_a_pause_in_each_wrapper(node);
     // An older backing Redis needs a script for this.

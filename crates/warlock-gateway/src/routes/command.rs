@@ -7,6 +7,9 @@ pub(super) mod call;
 mod outcome;
 mod treatment;
 
+use std::mem::replace;
+use std::slice::from_ref;
+
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
@@ -18,10 +21,10 @@ use warlock_errors::{
     is_refusal_of_script, reason_for_abort,
 };
 
-use self::call::{Call, Words};
+use self::call::{Body, Call, Words};
 use self::outcome::Outcome;
 pub use self::treatment::Treatment;
-use self::treatment::{innermost, is_among};
+use self::treatment::{innermost, is_among, unguarded};
 use super::{invalid, respond_at_length};
 use crate::parameters::{DATABASE, Given, ID_MAX, number};
 use crate::text::shown;
@@ -56,6 +59,17 @@ enum Commands {
     List(Vec<CommandWords>),
     NamedOne { command: CommandWords },
     NamedList { commands: Vec<CommandWords> },
+    Pipeline { pipeline: Vec<PipelineCall> },
+}
+
+/// One command, or a transaction. The calls of a pipeline run in order, and take one serial each.
+#[cfg(test)]
+#[derive(utoipa::ToSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "it only describes the route")]
+enum PipelineCall {
+    One(CommandWords),
+    List(Vec<CommandWords>),
 }
 
 /// The name of a command, and its arguments.
@@ -79,7 +93,7 @@ routes! {
     "/v1/command" post(run_command) => &[DATABASE];
 }
 
-/// Run a command or a transaction
+/// Run a command, a transaction or a pipeline
 ///
 /// Commands that change the state of a connection are refused.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/command", tag = "commands",
@@ -101,26 +115,76 @@ async fn run_command(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let caller = caller.in_database(Given::parse(&[DATABASE], &uri, b"")?.number(DATABASE.name));
-    let mut call = Call::parse(&body)?;
-    let once = Once::of_headers(&headers)?.or_else(|| Once::take_from(&mut call));
-    let reply = send(&caller, &call, once).await?;
-    if let Reply::Error(text) = &reply
-        && !has_effect(&caller, &call, once, text).await?
-    {
-        return Err(problem_of(text));
+    let (body, once) = (Body::parse(&body)?, Once::of_headers(&headers)?);
+    match body {
+        Body::Call(mut call) => {
+            let once = once.or_else(|| Once::take_from(&mut call));
+            run_call(&caller, &call, once).await
+        }
+        Body::Pipeline(calls) => run_pipeline(&caller, &calls, once).await,
     }
-    let outcome = match (&call, reply.as_array()) {
-        (Call::List(_), Some(replies)) => Outcome::of_list(replies),
-        _ => Outcome::of_one(&reply),
-    };
-    let mut response = respond_at_length(&caller, access_of(&caller, &call, once), &outcome)?;
+}
+
+async fn run_call(
+    caller: &Caller,
+    call: &Call<'_>,
+    once: Option<Once>,
+) -> Result<Response, Problem> {
+    let reply = require_effect(caller, call, once, send_one(caller, call, once).await?).await?;
+    let (outcome, access) = (Outcome::of(call, &reply), access_of(caller, from_ref(call), once));
+    let mut response = respond_at_length(caller, access, &outcome)?;
     if outcome.has_failed() && once.is_none() {
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
     }
     Ok(response)
 }
 
+/// Each call gets the outcome or the problem that it would get by itself.
+async fn run_pipeline(
+    caller: &Caller,
+    calls: &[Call<'_>],
+    first: Option<Once>,
+) -> Result<Response, Problem> {
+    let mut replies = send(caller, calls, first).await?;
+    // A serial is used if a later one is, which saves the question.
+    let mut is_used = false;
+    for (place, (call, reply)) in calls.iter().zip(&mut replies).enumerate().rev() {
+        let once = first.map(|it| it.after(place));
+        *reply = match replace(reply, Ok(Reply::Null)) {
+            Ok(Reply::Error(text)) if is_used && !is_refused(call, &text) => Ok(Reply::Error(text)),
+            Ok(reply) => require_effect(caller, call, once, reply).await,
+            problem => problem,
+        };
+        is_used |= once.is_some() && reply.is_ok();
+    }
+    let outcomes = calls.iter().zip(&replies).map(|(call, reply)| match reply {
+        Ok(reply) => Outcome::of(call, reply),
+        Err(problem) => Outcome::of_problem(problem),
+    });
+    let outcome = Outcome::of_pipeline(outcomes.collect());
+    respond_at_length(caller, access_of(caller, calls, first), &outcome)
+}
+
+/// Turns the error of a call that has had no effect into a problem.
+async fn require_effect(
+    caller: &Caller,
+    call: &Call<'_>,
+    once: Option<Once>,
+    reply: Reply,
+) -> Result<Reply, Problem> {
+    if let Reply::Error(text) = &reply
+        && !has_effect(caller, call, once, text).await?
+    {
+        return Err(problem_of(text));
+    }
+    Ok(reply)
+}
+
 impl Once {
+    const fn after(self, calls: usize) -> Self {
+        Self { serial: self.serial + calls as u64, ..self }
+    }
+
     fn of_headers(headers: &HeaderMap) -> Result<Option<Self>, Problem> {
         let read = |name| match headers.get_all(name).iter().collect::<Vec<_>>()[..] {
             [] => Ok(None),
@@ -147,49 +211,66 @@ impl Once {
     }
 }
 
-/// The reply to the command, or to `EXEC`.
-async fn send(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Reply, Problem> {
-    let (treatment, access) = (admit(call)?, access_of(caller, call, once));
+async fn send_one(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Reply, Problem> {
+    send(caller, from_ref(call), once).await?.swap_remove(0)
+}
+
+/// For each call, the reply to its command or to `EXEC`.
+async fn send(
+    caller: &Caller,
+    calls: &[Call<'_>],
+    first: Option<Once>,
+) -> Result<Vec<Result<Reply, Problem>>, Problem> {
+    let (treatment, access) = (admit(calls)?, access_of(caller, calls, first));
     let plain = |words: &Words<'_>| Command::new(&words[0]).args(&words[1..]);
-    let last = |words: &Words<'_>| match once {
-        Some(it) => Command::new("SESSION.ONCE").number(it.session).number(it.serial).args(words),
-        None => plain(words),
-    };
-    let commands = match call {
-        Call::One(words) => vec![last(words)],
-        Call::List(list) => {
-            let exec = last(&vec![b"EXEC".as_slice().into()]);
-            [Command::new("MULTI")]
-                .into_iter()
-                .chain(list.iter().map(plain))
-                .chain([exec])
-                .collect()
+    let mut commands = Vec::with_capacity(calls.len());
+    for (place, call) in calls.iter().enumerate() {
+        let last = |words: &Words<'_>| match first.map(|it| it.after(place)) {
+            Some(it) => {
+                Command::new("SESSION.ONCE").number(it.session).number(it.serial).args(words)
+            }
+            None => plain(words),
+        };
+        match call {
+            Call::One(words) => commands.push(last(words)),
+            Call::List(list) => {
+                commands.push(Command::new("MULTI"));
+                commands.extend(list.iter().map(plain));
+                commands.push(last(&vec![b"EXEC".as_slice().into()]));
+            }
         }
-    };
+    }
     let mut replies = match treatment {
+        _ if commands.is_empty() => Vec::new(),
         Treatment::Shared => caller.pipeline(access, commands).await?,
         Treatment::Alone => caller.send_alone(access, commands).await?,
         Treatment::Waiting | Treatment::Refused => caller.wait(commands).await?,
-    };
-    let reply = replies.pop().ok_or_else(|| Problem::unexpected("the command"))?;
-    // The node aborts a transaction if it has refused a command, or `MULTI` itself.
-    for (place, queued) in replies.into_iter().enumerate() {
-        queued.into_result().map_err(|problem| match place.checked_sub(1) {
-            Some(index) => problem.with_member("index", index),
-            None => problem,
-        })?;
     }
-    Ok(reply)
+    .into_iter();
+    let reply_to = |call: &Call<'_>| {
+        let ahead = if let Call::List(list) = call { 1 + list.len() } else { 0 };
+        let (queued, reply) = (Vec::from_iter(replies.by_ref().take(ahead)), replies.next());
+        // The node aborts a transaction if it has refused a command, or `MULTI` itself.
+        for (place, queued) in queued.into_iter().enumerate() {
+            queued.into_result().map_err(|problem| match place.checked_sub(1) {
+                Some(index) => problem.with_member("index", index),
+                None => problem,
+            })?;
+        }
+        reply.ok_or_else(|| Problem::unexpected("the command"))
+    };
+    Ok(calls.iter().map(reply_to).collect())
 }
 
-fn access_of(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Access {
-    let only_reads = call.commands().iter().all(|words| caller.only_reads(&words[0]));
-    if only_reads && once.is_none() { Access::Read } else { Access::Write }
+fn access_of(caller: &Caller, calls: &[Call<'_>], once: Option<Once>) -> Access {
+    let only_reads = |words: &Words<'_>| caller.only_reads(&unguarded(words)[0]);
+    let is_read = once.is_none() && calls.iter().flat_map(Call::commands).all(only_reads);
+    if is_read { Access::Read } else { Access::Write }
 }
 
-/// The strictest treatment that a command of the call needs, unless one is refused.
-fn admit(call: &Call<'_>) -> Result<Treatment, Problem> {
-    let treated = call.commands().iter().map(|words| (Treatment::of(words), words));
+/// The strictest treatment that a command of the calls needs, unless one is refused.
+fn admit(calls: &[Call<'_>]) -> Result<Treatment, Problem> {
+    let treated = calls.iter().flat_map(Call::commands).map(|words| (Treatment::of(words), words));
     match treated.max_by_key(|(treatment, _)| *treatment) {
         Some((Treatment::Refused, words)) => {
             let name = &innermost(words)[0];
@@ -212,25 +293,35 @@ async fn has_effect(
     once: Option<Once>,
     error: &str,
 ) -> Result<bool, Problem> {
-    let script = match call {
-        Call::One(words) => Some(words).filter(|it| is_among(&innermost(it)[0], SCRIPTS)),
-        Call::List(_) => None,
-    };
-    // A script can return any error, also one that looks like the node's.
-    let is_quoted = |word: &[u8]| str::from_utf8(word).is_ok_and(|it| it.contains(error));
-    let is_own = script
-        .is_some_and(|words| is_raised_by_script(error) || words.iter().any(|it| is_quoted(it)));
-    if !is_own && is_refusal(reason_for_abort(error)) {
+    if is_refused(call, error) {
         return Ok(false);
     }
     if let Some(once) = once {
         return is_used(caller, call, once, error).await;
     }
-    Ok(script.is_some_and(|words| {
+    Ok(script_of(call).is_some_and(|words| {
         let is_guarded = innermost(words).len() < words.len();
         let is_fenced = is_guarded && ErrorCode::of_reply(error) == Some(ErrorCode::Fenced);
-        is_own || !(is_fenced || is_refusal_of_script(error))
+        is_own(words, error) || !(is_fenced || is_refusal_of_script(error))
     }))
+}
+
+/// Whether the error is the node's, and not that of the call.
+fn is_refused(call: &Call<'_>, error: &str) -> bool {
+    !script_of(call).is_some_and(|it| is_own(it, error)) && is_refusal(reason_for_abort(error))
+}
+
+fn script_of<'c, 'a>(call: &'c Call<'a>) -> Option<&'c Words<'a>> {
+    match call {
+        Call::One(words) => Some(words).filter(|it| is_among(&innermost(it)[0], SCRIPTS)),
+        Call::List(_) => None,
+    }
+}
+
+/// A script can return any error, also one that looks like the node's.
+fn is_own(script: &Words<'_>, error: &str) -> bool {
+    let is_quoted = |word: &[u8]| str::from_utf8(word).is_ok_and(|it| it.contains(error));
+    is_raised_by_script(error) || script.iter().any(|it| is_quoted(it))
 }
 
 /// Whether a call has used its serial, which its error does not tell. Under the serial 0 the same
@@ -241,7 +332,7 @@ async fn is_used(
     once: Once,
     error: &str,
 ) -> Result<bool, Problem> {
-    let reply = send(caller, call, Some(Once { serial: 0, ..once })).await;
+    let reply = send_one(caller, call, Some(Once { serial: 0, ..once })).await;
     let text = if let Ok(Reply::Error(text)) = &reply { text.as_str() } else { "" };
     match expected_serial(text) {
         Some(next) => Ok(next > once.serial),

@@ -150,17 +150,18 @@ async fn acquire_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
     let wait_ms = wait_ms(&given);
     let permits = given.number("permits");
     let mut command = Command::new("LOCK.ACQUIRE").arg(&name).arg(&owner);
-    for (option, number) in
-        [("PX", ttl_ms), ("SESSION", session), ("PERMITS", permits), ("BLOCK", wait_ms)]
-    {
+    for (option, number) in [("PX", ttl_ms), ("SESSION", session), ("PERMITS", permits)] {
         command = number.into_iter().fold(command, |it, number| it.arg(option).number(number));
     }
     let command = command.args(given.flag("shared").then_some("SHARED"));
-    let result = match wait_ms {
-        None => caller.write(command).await,
-        Some(_) => caller.wait(vec![command]).await.and_then(|mut replies| {
-            replies.pop().ok_or_else(|| Problem::unexpected("LOCK.ACQUIRE"))?.into_result()
-        }),
+    // A wait takes a connection of its own, which costs a slot. A free lock needs neither.
+    let result = match (caller.write(command.clone()).await, wait_ms) {
+        (Ok(reply), Some(ms)) if reply.as_integer().is_none() => {
+            caller.wait(vec![command.arg("BLOCK").number(ms)]).await.and_then(|mut replies| {
+                replies.pop().ok_or_else(|| Problem::unexpected("LOCK.ACQUIRE"))?.into_result()
+            })
+        }
+        (result, _) => result,
     };
     let owner = String::from_utf8_lossy(&owner).into_owned();
     match result.map(|reply| reply.as_integer()) {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use axum::http::{Method, Uri};
 
-use super::command::call::Call;
+use super::command::call::{Body, Call};
 use super::{command, locks};
 use crate::limits::RENEWAL_PARSED_BYTES_MAX;
 
@@ -24,7 +24,8 @@ pub(crate) fn may_renew(
         Method::POST if path.starts_with("/v1/locks/") => locks::acquires_at_once(uri, body),
         Method::POST if path == command::PATH => {
             body.len() > RENEWAL_PARSED_BYTES_MAX
-                || Call::parse(body).is_ok_and(|call| call.commands().iter().any(|it| renews(it)))
+                || Body::parse(body)
+                    .is_ok_and(|it| it.calls().iter().flat_map(Call::commands).any(|it| renews(it)))
         }
         _ => false,
     }

@@ -27,6 +27,27 @@ pub(super) fn replies_keep_their_values(node: &Node) {
     assert_eq!(run(&mut http, json!({"commands": []})).json(), json!({"results": []}));
 }
 
+pub(super) fn a_pipeline_runs_in_order_and_once(node: &Node) {
+    let mut http = node.gateway();
+    let session = open_session(&mut http).to_string();
+    let incr = json!(["INCR", "piped"]);
+    let calls = json!({"pipeline": [incr, ["LPOP", "piped"], [incr, incr], ["GET"], incr]});
+    for _ in 0..2 {
+        let headers = [("Warlock-Session", &*session), ("Warlock-Serial", "1")];
+        let all = http.request("POST", PATH, &headers, calls.to_string().as_bytes()).json();
+        let [first, failed, list, refused, late] =
+            &all["outcomes"].as_array().expect("it is a list")[..]
+        else {
+            panic!("{all}");
+        };
+        assert_eq!([first, list], [&json!({"result": 1}), &json!({"results": [2, 3]})]);
+        assert!(failed["error"]["code"] == "WRONGTYPE" && refused["problem"]["status"] == 400);
+        assert_eq!(late["problem"]["expected"], 4, "{all}");
+    }
+    let reads = run(&mut http, json!({"pipeline": [["GET"], ["GET", "piped"]]})).json();
+    assert_eq!(reads["outcomes"][1], json!({"result": "3"}));
+}
+
 pub(super) fn renewals_pass_a_pause_in_each_wrapper(node: &Node) {
     let (mut http, mut client) = (node.gateway(), node.connect());
     let session = open_session(&mut http);

@@ -26,6 +26,13 @@ pub(crate) enum Call<'a> {
     List(Vec<Words<'a>>),
 }
 
+/// The calls of a request.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Body<'a> {
+    Call(Call<'a>),
+    Pipeline(Vec<Call<'a>>),
+}
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Object<'a> {
@@ -35,40 +42,59 @@ struct Object<'a> {
     args: Option<Elements<'a>>,
     #[serde(borrow)]
     commands: Option<Elements<'a>>,
+    #[serde(borrow)]
+    pipeline: Option<Elements<'a>>,
 }
 
 /// An array whose elements are not parsed yet, so that numbers keep their digits.
 struct Elements<'a>(Vec<&'a RawValue>);
 
-impl<'a> Call<'a> {
+impl<'a> Body<'a> {
     pub(crate) fn parse(body: &'a [u8]) -> Result<Self, Problem> {
-        let list = match json::without_mark(body).trim_ascii_start().first() {
-            Some(b'[') => match json::parse::<Elements<'_>>(body)?.0 {
-                list if list.first().is_some_and(|it| is_array(it)) => list,
-                one => return words(&one).map(Self::One),
-            },
+        let count = &mut 0;
+        let call = match json::without_mark(body).trim_ascii_start().first() {
+            Some(b'[') => Call::of(&json::parse::<Elements<'_>>(body)?.0, count),
             Some(b'{') => match json::parse::<Object<'_>>(body)? {
-                Object { command: Some(command), args, commands: None } => {
+                Object { command: Some(command), args, commands: None, pipeline: None } => {
                     let mut one =
                         if is_array(command) { elements(command)? } else { vec![command] };
                     one.extend(args.into_iter().flat_map(|it| it.0));
-                    return words(&one).map(Self::One);
+                    words(&one).map(Call::One)
                 }
-                Object { command: None, args: None, commands: Some(list) } => list.0,
-                _ => return Err(malformed("the body needs either command or commands")),
+                Object { command: None, args: None, commands: Some(list), pipeline: None } => {
+                    Call::of_list(&list.0, count)
+                }
+                Object { command: None, args: None, commands: None, pipeline: Some(calls) } => {
+                    let calls = calls.0.iter().map(|it| Call::of(&elements(it)?, count));
+                    return calls.collect::<Result<_, _>>().map(Self::Pipeline);
+                }
+                _ => Err(malformed("the body needs one of command, commands and pipeline")),
             },
-            _ => return Err(malformed("the body is no JSON array or object")),
+            _ => Err(malformed("the body is no JSON array or object")),
         };
-        let (mut commands, mut count) = (Vec::new(), 0);
-        for command in list {
-            let command = elements(command)?;
-            count += command.len();
-            if count > COMMAND_WORDS_MAX {
-                return Err(Problem::new(HttpError::InvalidJson, too_many()));
-            }
-            commands.push(words(&command)?);
+        call.map(Self::Call)
+    }
+
+    pub(crate) fn calls(&self) -> &[Call<'a>] {
+        match self {
+            Self::Call(call) => std::slice::from_ref(call),
+            Self::Pipeline(calls) => calls,
         }
-        Ok(Self::List(commands))
+    }
+}
+
+impl<'a> Call<'a> {
+    /// `count` is the number of words that the request has so far.
+    fn of(array: &[&'a RawValue], count: &mut usize) -> Result<Self, Problem> {
+        match array.first().is_some_and(|it| is_array(it)) {
+            true => Self::of_list(array, count),
+            false => counted_words(array, count).map(Self::One),
+        }
+    }
+
+    fn of_list(list: &[&'a RawValue], count: &mut usize) -> Result<Self, Problem> {
+        let commands = list.iter().map(|it| counted_words(&elements(it)?, count));
+        commands.collect::<Result<_, _>>().map(Self::List)
     }
 
     pub(crate) fn commands(&self) -> &[Words<'a>] {
@@ -128,6 +154,14 @@ fn words<'a>(elements: &[&'a RawValue]) -> Result<Words<'a>, Problem> {
     }
 }
 
+fn counted_words<'a>(elements: &[&'a RawValue], count: &mut usize) -> Result<Words<'a>, Problem> {
+    *count += elements.len();
+    if *count > COMMAND_WORDS_MAX {
+        return Err(Problem::new(HttpError::InvalidJson, too_many()));
+    }
+    words(elements)
+}
+
 fn too_many() -> String {
     format!("a request has at most {COMMAND_WORDS_MAX} words")
 }
@@ -148,11 +182,13 @@ mod tests {
             r#"{"command": ["SET", {"base64": "aw=="}, "1.50"]}"#,
             r#"{"command": "SET", "args": ["k", 1.50]}"#,
         ] {
-            assert_eq!(Call::parse(body.as_bytes()), Ok(Call::One(words())), "{body}");
+            assert_eq!(Body::parse(body.as_bytes()), Ok(Body::Call(Call::One(words()))), "{body}");
         }
         for body in [r#"[ ["SET", "k", 1.50]]"#, r#"{"commands": [["SET", "k", 1.50]]}"#] {
-            assert_eq!(Call::parse(body.as_bytes()), Ok(Call::List(vec![words()])), "{body}");
+            assert_eq!(Body::parse(body.as_bytes()), Ok(Body::Call(Call::List(vec![words()]))));
         }
+        let both = Body::parse(br#"{"pipeline": [["SET", "k", 1.50], [["SET", "k", 1.50]]]}"#);
+        assert_eq!(both, Ok(Body::Pipeline(vec![Call::One(words()), Call::List(vec![words()])])));
     }
 
     #[test]
@@ -172,7 +208,7 @@ mod tests {
             r#"{"command": ["PING"], "command": ["PING"]}"#,
             r#"{"command": ["PING"], "serial": 1}"#,
         ] {
-            assert!(Call::parse(body.as_bytes()).unwrap_err().is(HttpError::InvalidJson), "{body}");
+            assert!(Body::parse(body.as_bytes()).unwrap_err().is(HttpError::InvalidJson), "{body}");
         }
     }
 
@@ -183,8 +219,8 @@ mod tests {
             r#"{"commands": [["SET", "k", 1], ["GET", "k"]]}"#,
             r#"{"command": "SET", "args": ["k", 1.50]}"#,
         ];
-        crate::fuzzing::mutate(&seeds, |body| match Call::parse(body) {
-            Ok(call) => assert!(call.commands().iter().all(|words| !words.is_empty())),
+        crate::fuzzing::mutate(&seeds, |body| match Body::parse(body) {
+            Ok(it) => assert!(it.calls().iter().flat_map(Call::commands).all(|it| !it.is_empty())),
             Err(problem) => assert!(problem.is(HttpError::InvalidJson)),
         });
     }
@@ -193,7 +229,7 @@ mod tests {
     fn words_are_limited_in_a_command_and_in_a_list() {
         for element in ["1", "[1]", "[1,1]"] {
             let is_taken = |count| {
-                Call::parse(format!("[{}]", vec![element; count].join(",")).as_bytes()).is_ok()
+                Body::parse(format!("[{}]", vec![element; count].join(",")).as_bytes()).is_ok()
             };
             let most = COMMAND_WORDS_MAX / element.matches('1').count();
             assert!(is_taken(most) && !is_taken(most + 1), "{element}");

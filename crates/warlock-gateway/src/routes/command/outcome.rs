@@ -6,9 +6,11 @@
 use std::collections::HashSet;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
+use serde_json::value::RawValue;
 use warlock_bridge::link::Reply;
 use warlock_bridge::problem::Problem;
 
+use super::call::Call;
 use crate::text::Text;
 
 const RESERVED: [&str; 3] = ["base64", "error", "map"];
@@ -28,6 +30,14 @@ pub(super) struct Outcome<'a> {
     /// The error of the command, or the first error of a list.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Failure>,
+    /// For each call of a pipeline, an object with the members above, or with `problem`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(value_type = Option<Vec<Object>>))]
+    outcomes: Option<Vec<Self>>,
+    /// Why a call of a pipeline was not executed, or has an unknown outcome.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(value_type = Option<Object>))]
+    problem: Option<Box<RawValue>>,
 }
 
 /// The error of a command that was executed.
@@ -46,7 +56,23 @@ struct Failure {
 struct Json<'a>(&'a Reply);
 
 impl<'a> Outcome<'a> {
-    pub(super) fn of_one(reply: &'a Reply) -> Self {
+    pub(super) fn of(call: &Call<'_>, reply: &'a Reply) -> Self {
+        match (call, reply.as_array()) {
+            (Call::List(_), Some(replies)) => Self::of_list(replies),
+            _ => Self::of_one(reply),
+        }
+    }
+
+    pub(super) fn of_pipeline(outcomes: Vec<Self>) -> Self {
+        Self { outcomes: Some(outcomes), ..Self::default() }
+    }
+
+    pub(super) fn of_problem(problem: &Problem) -> Self {
+        let problem = RawValue::from_string(problem.to_json()).expect("it is JSON");
+        Self { problem: Some(problem), ..Self::default() }
+    }
+
+    fn of_one(reply: &'a Reply) -> Self {
         let error = Failure::of(reply, None);
         Self { result: error.is_none().then_some(Json(reply)), error, ..Self::default() }
     }
@@ -55,7 +81,7 @@ impl<'a> Outcome<'a> {
         self.error.is_some()
     }
 
-    pub(super) fn of_list(replies: &'a [Reply]) -> Self {
+    fn of_list(replies: &'a [Reply]) -> Self {
         let error = replies.iter().enumerate().find_map(|(index, it)| Failure::of(it, Some(index)));
         Self { results: Some(replies.iter().map(Json).collect()), error, ..Self::default() }
     }

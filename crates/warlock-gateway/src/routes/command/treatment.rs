@@ -67,6 +67,12 @@ pub(super) fn innermost<W: AsRef<[u8]>>(mut words: &[W]) -> &[W] {
     words
 }
 
+/// The command inside a `LOCK.GUARD`, or else the command itself.
+pub(super) fn unguarded<W: AsRef<[u8]>>(words: &[W]) -> &[W] {
+    let is_guard = words.len() > WRAPPER_LENGTH && is_among(&words[0], "lock.guard");
+    if is_guard { &words[WRAPPER_LENGTH..] } else { words }
+}
+
 /// Whether `word` is one of the names in a list, in any case.
 pub(super) fn is_among(word: impl AsRef<[u8]>, names: &str) -> bool {
     names.split(' ').any(|name| name.as_bytes().eq_ignore_ascii_case(word.as_ref()))
