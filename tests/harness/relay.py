@@ -15,6 +15,7 @@ class Relay:
 
     def __init__(self, target: int, own: tuple[str, int] = ("127.0.0.1", 0)) -> None:
         self.doomed: bytes | None = None  # A pattern, until it has matched.
+        self.withheld: bytes | None = None  # A pattern of requests that wait for `resume`.
         self.target = target
         self.allowance = math.inf  # Bytes of traffic, after which the rest waits for `resume`.
         self.is_holding, self._resumed = False, threading.Event()
@@ -49,13 +50,18 @@ class Relay:
 
     def _carry(self, near: socket.socket) -> None:
         is_doomed = False
-        with suppress(OSError), near, socket.create_connection(("127.0.0.1", self.target)) as far:
+        with (
+            suppress(OSError),
+            near,
+            socket.create_connection(("127.0.0.1", self.target)) as far,
+        ):
             while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
                 if source is far and is_doomed:
                     return
                 if source is near and (pattern := self.doomed) and re.search(pattern, data):
                     is_doomed, self.doomed = True, None
-                if len(self.traffic) + len(data) > self.allowance:
+                is_withheld = source is near and self.withheld and re.search(self.withheld, data)
+                if is_withheld or len(self.traffic) + len(data) > self.allowance:
                     self.is_holding = True
                     self._resumed.wait()
                 (far if source is near else near).sendall(data)

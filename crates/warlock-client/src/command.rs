@@ -4,6 +4,22 @@ use std::fmt;
 
 use warlock_resp::encode_request;
 
+/// They change nothing, so they need no serial. A test compares them with the cluster's table.
+const READS: &str = "\
+    bitcount bitfield_ro bitpos dbsize digest dump eval_ro evalsha_ro exists expiretime fcall_ro \
+    feed.list geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit \
+    getrange hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield \
+    hscan hstrlen httl hvals key.prefix key.range keys lcs lindex llen lock.check lock.info \
+    lock.list lock.queue lock.scan lpos lrange mget object pexpiretime pfcount pttl randomkey \
+    scan scard sdiff session.info session.list session.scan sinter sintercard sismember smembers \
+    smismember sort_ro srandmember sscan strlen substr sunion touch ttl type xinfo xlen xpending \
+    xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember \
+    zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank \
+    zscan zscore zunion";
+
+/// They concern keys that they do not name.
+const ON_ALL_KEYS: &str = "dbsize flushall flushdb key.prefix key.range keys randomkey scan swapdb";
+
 /// One command: a name and arguments of any bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command {
@@ -38,6 +54,20 @@ impl Command {
     #[must_use]
     pub fn name(&self) -> &[u8] {
         self.argument(0)
+    }
+
+    /// Whether it is a command on data that changes nothing.
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        self.is_among(READS)
+    }
+
+    pub(crate) fn is_on_all_keys(&self) -> bool {
+        self.is_among(ON_ALL_KEYS)
+    }
+
+    fn is_among(&self, names: &str) -> bool {
+        names.as_bytes().split(|it| *it == b' ').any(|it| it.eq_ignore_ascii_case(self.name()))
     }
 
     /// Whether the name and the arguments after it start with `words`, in any case.

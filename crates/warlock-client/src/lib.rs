@@ -11,6 +11,14 @@
 //! let visits: u64 = client.query_once(&Command::new("INCR").arg("visits")).await?;
 //!
 //! let session = client.session(Duration::from_secs(10)).await?;
+//! let guard = session.lock("account").wait().await?;
+//! guard.section(async |section| {
+//!     let balance: Option<i64> = section.read(&Command::new("GET").arg("balance")).await?;
+//!     let balance = balance.unwrap_or(0) + 5;
+//!     section.write(Command::new("SET").arg("balance").arg(balance.to_string()));
+//!     Ok::<_, warlock_client::Error>(())
+//! }).await?;
+//!
 //! let guard = session.lock("report").wait().await?;
 //! tokio::select! {
 //!     () = write_report(guard.token()) => guard.release().await?,
@@ -24,6 +32,7 @@
 //! | for | use | in `examples/` |
 //! |---|---|---|
 //! | mutual exclusion | [`Session::lock`] | `mutex` |
+//! | writes that commit with the release | [`Guard::section`] | |
 //! | readers and writers | [`Lock::shared`] | |
 //! | a semaphore | [`Lock::permits`] | `permits` |
 //! | leader election | [`Client::election`] | `election` |
@@ -114,7 +123,7 @@ pub use election::{Election, Leader, Observer};
 pub use error::{ConnectFailure, Error, Loss};
 pub use identity::Identity;
 pub use inspect::{LockInfo, SessionInfo};
-pub use lock::{Guard, Lock};
+pub use lock::{Guard, Lock, Section};
 pub use login::credentials::{Credentials, CredentialsError};
 pub use options::Options;
 pub use reply::FromValue;

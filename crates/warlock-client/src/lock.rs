@@ -1,6 +1,7 @@
 //! Requesting and holding a lock.
 
 mod hold_limit;
+mod section;
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
 
 use self::hold_limit::HoldLimit;
+pub use self::section::Section;
 use crate::claims::Token;
 use crate::clock;
 use crate::command::Command;
@@ -167,14 +169,7 @@ impl Guard {
     /// # Errors
     /// As for `query_once`. The lock is released all the same, if necessary in the background.
     pub async fn release_after<T: FromValue>(mut self, command: &Command) -> Result<T, Error> {
-        let ahead = [Command::new("MULTI"), self.guarded(command)?, self.command("LOCK.RELEASE")];
-        let client = &self.request.session.core.application;
-        let replies = client.once_behind(&ahead, &Command::new("EXEC")).await?;
-        let Value::Array(mut replies) = replies else {
-            return Err(Error::Unknown("EXEC has replied with no array".to_owned()));
-        };
-        self.request.is_settled = !matches!(replies.pop(), Some(Value::Error(_)));
-        match replies.pop() {
+        match self.commit(std::slice::from_ref(command)).await?.pop() {
             Some(Value::Error(text)) => Err(self.judge(Error::Server(text))),
             reply => T::from_value(reply.unwrap_or(Value::Null)),
         }
@@ -225,12 +220,16 @@ impl Guard {
         }
     }
 
-    /// Executes a command only if the lock is held at that point of the log. Clock errors and
-    /// process pauses do not affect this check.
+    /// Executes a command only if the lock is held at that moment. Pauses of this process and
+    /// errors of its clock do not affect this check. A [read](Command::is_read) takes no round of
+    /// the log, and no earlier exactly-once call that has failed takes effect after it.
     ///
     /// # Errors
     /// [`Error::Lost`] if it is not; else as for [`Client::query`](crate::Client::query).
     pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        if command.is_read() {
+            return self.read(command).await;
+        }
         let guarded = self.guarded(command)?;
         self.request.session.core.application.query(&guarded).await.map_err(|it| self.judge(it))
     }
@@ -242,6 +241,9 @@ impl Guard {
     /// [`Error::Lost`] if the lock is not held; else as for
     /// [`Client::query_once`](crate::Client::query_once).
     pub async fn query_once<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        if command.is_read() {
+            return self.read(command).await;
+        }
         let guarded = self.guarded(command)?;
         let client = &self.request.session.core.application;
         client.query_once(&guarded).await.map_err(|it| self.judge(it))
@@ -254,6 +256,27 @@ impl Guard {
     pub async fn check(&self) -> Result<(), Error> {
         let checked = self.request.session.core.repeat(&self.command("LOCK.CHECK")).await;
         checked.result.map(drop).map_err(|error| self.judge(error))
+    }
+
+    async fn read<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        let client = &self.request.session.core.application;
+        client.settle().await?;
+        let reply = client.repeat(&self.guarded(command)?).await.result;
+        T::from_value(reply.map_err(|error| self.judge(error))?)
+    }
+
+    /// Executes the commands and the release as one transaction, and returns their replies.
+    async fn commit(&mut self, commands: &[Command]) -> Result<Vec<Value>, Error> {
+        let guarded = commands.iter().map(|it| self.guarded(it));
+        let all = [Ok(Command::new("MULTI"))].into_iter().chain(guarded);
+        let all = all.chain([Ok(self.command("LOCK.RELEASE"))]).collect::<Result<Vec<_>, _>>()?;
+        let client = &self.request.session.core.application;
+        let Value::Array(mut replies) = client.once_behind(&all, &Command::new("EXEC")).await?
+        else {
+            return Err(Error::Unknown("EXEC has replied with no array".to_owned()));
+        };
+        self.request.is_settled = !matches!(replies.pop(), Some(Value::Error(_)));
+        Ok(replies)
     }
 
     /// After the longest hold the cluster would still execute it, until the release.

@@ -36,6 +36,8 @@ pub(crate) struct Lanes {
 struct Pool {
     /// The one that was used last is at the end. Those that stay here end with their TTL.
     idle: Vec<Lane>,
+    /// Sessions that are to be closed, because an attempt may still arrive.
+    doubtful: Vec<SessionId>,
     /// By `clock::now`.
     refused_until: Duration,
 }
@@ -122,6 +124,23 @@ impl Client {
         T::from_value(self.call_once(command).await?)
     }
 
+    /// After this, no exactly-once call that has failed or was dropped can take effect any more.
+    pub(crate) async fn settle(&self) -> Result<(), Error> {
+        let doubtful = self.lanes().pool().doubtful.clone();
+        for session in doubtful {
+            match self.repeat(&Command::new("SESSION.CLOSE").arg(session.to_string())).await.result
+            {
+                Ok(_) => {}
+                Err(Error::Server(text)) if text.starts_with("NOSESSION") => {}
+                Err(error) => {
+                    return Err(Error::Refused(format!("an earlier call is unsettled: {error}")));
+                }
+            }
+            self.lanes().pool().doubtful.retain(|it| *it != session);
+        }
+        Ok(())
+    }
+
     /// A lane that lasts beyond `deadline`; `None` if the cluster gives this client none.
     async fn lane(&self, deadline: Instant) -> Result<Option<Taken<'_>>, Error> {
         let needed = clock::now() + self.options().call_timeout + SPARE_TTL / 4;
@@ -200,13 +219,14 @@ impl Taken<'_> {
 
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
-        if !self.is_given_back
-            && let Ok(runtime) = Handle::try_current()
-        {
-            let close = Command::new("SESSION.CLOSE").arg(self.lane.session.to_string());
+        if self.is_given_back {
+            return;
+        }
+        self.client.lanes().pool().doubtful.push(self.lane.session);
+        if let Ok(runtime) = Handle::try_current() {
             let client = self.client.clone();
             // If this fails, the session ends with its TTL.
-            runtime.spawn(async move { client.call(&close).await });
+            runtime.spawn(async move { client.settle().await });
         }
     }
 }

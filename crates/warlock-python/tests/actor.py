@@ -19,6 +19,7 @@ from typing import Any
 from redis.exceptions import NoPermissionError, RedisError
 
 import warlock_client.asyncio
+from warlock_client._core import session
 
 
 class Actor:
@@ -28,7 +29,7 @@ class Actor:
         self.warlock, self.name = package.Warlock(**options), name
         self.lock = self.warlock.lock(name, max_hold=max_hold)
         self.close = self.warlock.close
-        self.block = self.idle = self.drop = lambda: None
+        self.block = self.idle = lambda: None
         self.grant: Any = None
         self.waiter: Any = None
 
@@ -42,6 +43,18 @@ class Actor:
 
     def count(self) -> Any:
         return self.grant.guarded.incr(self.name)
+
+    def read(self) -> Any:
+        return int(self.grant.guarded.get(self.name))
+
+    def add(self) -> Any:
+        with self.warlock.section(self.name) as section:
+            count = int(section.get(self.name) or 0) + 1
+            section.incr(self.name)
+        return count
+
+    def drop(self) -> None:
+        session.IDLE_MAX = 0.5
 
     def misuse(self) -> Any:
         return self.grant.guarded.execute_command("LOCK.CHECK", self.name, 1)
@@ -76,6 +89,15 @@ class AsyncActor(Actor):
         self.grant = await self.waiter
         return self.grant.token
 
+    async def read(self) -> Any:
+        return int(await self.grant.guarded.get(self.name))
+
+    async def add(self) -> Any:
+        async with self.warlock.section(self.name) as section:
+            count = int(await section.get(self.name) or 0) + 1
+            await section.incr(self.name)
+        return count
+
     async def fail(self) -> None:
         with suppress(asyncio.CancelledError):
             async with self.lock as self.grant:
@@ -85,6 +107,8 @@ class AsyncActor(Actor):
 def describe(error: Exception) -> object:
     if isinstance(error, warlock_client.LockLost) or "client is closed" in str(error):
         return "lost"
+    if isinstance(error, warlock_client.OutcomeUnknown):
+        return "unknown"
     return "denied" if isinstance(error, NoPermissionError) else error
 
 

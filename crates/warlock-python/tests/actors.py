@@ -8,15 +8,17 @@ An actor is a program whose last argument is a JSON object: `addresses` with com
     token     waits for the grant, and prints the token
     held      prints true or false, without asking the cluster
     count     increments the counter under the lock, and prints it
+    read      prints the counter, which it reads under the lock
+    add       reads and increments it in a section, and prints what it has made of it
     misuse    sends a guarded command that is refused for another token
     release   releases the lock
-    drop      lets go of the session, if the program has to keep one
+    drop      has the client end its idle session now
     close     closes the client
     block     answers, and then blocks the event loop until the line `idle`
     fail      takes the lock for a block that is broken off, if the client has blocks
     fork      waits for a child that releases and closes all it has, if the program can fork
 
-An action without a result prints ok. A failure prints lost, denied, or the error.
+An action without a result prints ok. A failure prints lost, denied, unknown, or the error.
 """
 
 import json

@@ -57,9 +57,11 @@ class Stage:
 
         return [self.actor(it, addresses(it), discover=True, **settings) for it in clients]
 
-    def relayed(self, node: int, **settings: Any) -> dict[Actor, Relay]:
+    def relayed(
+        self, node: int, clients: Iterable[str] = CLIENTS, **settings: Any
+    ) -> dict[Actor, Relay]:
         relays = {
-            it: self._stack.enter_context(closing(Relay(port_of(it, node)))) for it in CLIENTS
+            it: self._stack.enter_context(closing(Relay(port_of(it, node)))) for it in clients
         }
         return {
             self.actor(client, f"127.0.0.1:{it.port}", **settings): it
@@ -228,6 +230,60 @@ def test_reply_lost_and_nothing_left_behind(stage: Stage, alone: Cluster) -> Non
         actor.do("drop")
     eventually(lambda: all(actor.threads() <= before for actor, before in threads.items()))
     acquire(threads)
+
+
+def test_sections_count_once_through_lost_replies_and_a_kill(
+    cluster: Cluster, stage: Stage
+) -> None:
+    def add(actor: Actor) -> None:
+        counts[actor.name].append(int(actor.ask("add")))
+
+    master, follower = cluster.master(), cluster.follower()
+    relays = stage.relayed(follower, PROGRAMS)
+    actors = [*relays, *stage.cast(master, PROGRAMS)]
+    counts: dict[str, list[int]] = {it.name: [] for it in relays}
+    for relay in relays.values():
+        relay.doomed = b"LOCK.RELEASE"
+    with ThreadPoolExecutor(len(actors)) as pool:
+        list(pool.map(add, actors))
+        rounds = [pool.submit(lambda it: [*map(add, 20 * [it])], it) for it in actors]
+        cluster.kill(master)
+        for it in rounds:
+            it.result()
+    assert not any(relay.doomed for relay in relays.values())
+    for name, seen in counts.items():
+        assert sorted(seen) == [*range(1, 43)] and cluster.call("GET", name) == "42"
+
+
+def test_no_write_of_unknown_outcome_follows_a_guarded_read(stage: Stage, alone: Cluster) -> None:
+    def one(actor: Actor) -> None:
+        acquire([actor])
+        assert actor.counts("1")
+        relays[actor].withheld = b"INCR"
+        assert actor.counts("unknown") and actor.ask("read") == "1"
+        actor.do("release")
+        assert actor.ask("add") == "unknown"
+        acquire([actor])
+        assert actor.ask("read") == "1"
+        relays[actor].withheld = None
+        relays[actor].resume()
+        assert actor.counts("2")
+
+    stage.cluster = alone
+    at_once(one, relays := stage.relayed(alone.nodes[0], PROGRAMS, timeout=6, ttl=120))
+
+
+def test_a_section_takes_two_slots(stage: Stage, alone: Cluster) -> None:
+    """Renewals and disconnects take slots too, so the cheapest section counts."""
+
+    def slots(actor: Actor) -> int:
+        before = alone.applied_slot(node)
+        assert actor.ask("add").isdigit()
+        return alone.applied_slot(node) - before
+
+    stage.cluster, [node] = alone, alone.nodes
+    for actor in stage.cast(node, PROGRAMS, **STEADY):
+        assert any(slots(actor) == 2 for _ in range(20)), actor
 
 
 def test_waiter_is_told_and_closing_withdraws_it(stage: Stage, alone: Cluster) -> None:

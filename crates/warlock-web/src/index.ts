@@ -8,3 +8,4 @@ export type { Lock, LockOptions } from './client/lock.js';
 export type { Session, SessionOptions } from './client/session.js';
 export type { Reply, Word } from './client/words.js';
 export type { Objects, SharedCounter, SharedSet, Unconfirmed } from './objects/index.js';
+export type { Section } from './client/section.js';

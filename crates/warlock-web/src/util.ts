@@ -1,14 +1,37 @@
 /** Small things that the parts of the package share. */
 
+/** An `AbortController` and its signal in one, which costs a request far less. */
+export class Ending {
+  aborted = false;
+  readonly listeners = new Set<() => void>();
+
+  abort(): void {
+    if (this.aborted) return;
+    this.aborted = true;
+    this.listeners.forEach((it) => it());
+  }
+}
+
+export type Signal = AbortSignal | Ending;
+
+export type Timer = ReturnType<typeof setTimeout>;
+
+/** A timer that does not keep Node from exiting. */
+export function inBackground(action: () => void, ms: number): Timer {
+  const timer = setTimeout(action, ms);
+  (timer as { unref?(): void }).unref?.();
+  return timer;
+}
+
 /** Resolves after `ms`, or as soon as `signal` aborts. */
-export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+export function pause(ms: number, signal?: Signal, isBackground = false): Promise<void> {
   return new Promise((resolve) => {
     const finish = () => {
       clearTimeout(timer);
       undo();
       resolve();
     };
-    const timer = setTimeout(finish, signal?.aborted ? 0 : ms);
+    const timer = (isBackground ? inBackground : setTimeout)(finish, signal?.aborted ? 0 : ms);
     const undo = onAbort(signal?.aborted ? [] : [signal], finish);
   });
 }
@@ -16,16 +39,21 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 /** Each signal gets one listener, because Node warns of more than ten. */
 const waitingFor = new WeakMap<AbortSignal, Set<() => void>>();
 
+function listenersOf(signal: Signal): Set<() => void> {
+  if (signal instanceof Ending) return signal.listeners;
+  const known = waitingFor.get(signal);
+  if (known) return known;
+  const all = new Set<() => void>();
+  signal.addEventListener('abort', () => all.forEach((it) => it()));
+  waitingFor.set(signal, all);
+  return all;
+}
+
 /** Calls `abort` when one of the signals aborts. Returns a function that undoes this. */
-export function onAbort(signals: (AbortSignal | undefined)[], abort: () => void): () => void {
+export function onAbort(signals: (Signal | undefined)[], abort: () => void): () => void {
   if (signals.some((signal) => signal?.aborted)) abort();
-  for (const signal of signals) {
-    if (!signal) continue;
-    const all = waitingFor.get(signal) ?? new Set();
-    if (!waitingFor.has(signal)) signal.addEventListener('abort', () => all.forEach((it) => it()));
-    waitingFor.set(signal, all.add(abort));
-  }
-  return () => signals.forEach((signal) => signal && waitingFor.get(signal)?.delete(abort));
+  for (const signal of signals) if (signal) listenersOf(signal).add(abort);
+  return () => signals.forEach((signal) => signal && listenersOf(signal).delete(abort));
 }
 
 /** Refuses options that would be ignored, such as those of another client. */

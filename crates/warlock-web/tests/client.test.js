@@ -1,7 +1,10 @@
 // The client in Node: keys, locks, sessions and feeds, through failures.
 
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { after, afterEach, before, test } from 'node:test';
+import { promisify } from 'node:util';
+import { IDLE_MS } from '../dist/client/session.js';
 import { connect, WarlockError } from '../dist/index.js';
 import { Cluster, eventually, killMaster, PATIENCE_MS, range } from './harness.js';
 import { Relay, size, urlsOf, whole } from './harness.js';
@@ -143,6 +146,67 @@ test('a last command and the release are one step', async () => {
   await warlock.withLock('last', (it) => it.releaseAfter('LPOP', 'last').catch(() => 'handled'));
   await warlock.withLock('last', (it) => void count(it));
   assert.equal(await warlock.get('last'), '2');
+});
+
+test('a section commits its writes with the release, or not at all', async () => {
+  const warlock = await client();
+  const run = (...lines) =>
+    warlock.section('section', async (section) => {
+      for (const [call, ...words] of lines.map((it) => it.split(' '))) {
+        await (call === 'command' ? warlock : section)[call](...words);
+      }
+    });
+  await run('read GET s:n', 'write INCR s:n', 'write HSET s:a f v', 'read HGET s:b f');
+  await assert.rejects(run('write INCR s:n', 'read MGET s:b s:n'), /would not see/);
+  await assert.rejects(run('read INCR s:n'), /write\(\)/);
+  await assert.rejects(run('write INCR s:n', 'command LOCK.FORCE section a'), {
+    code: 'lost',
+    outcome: 'not-executed',
+  });
+  await assert.rejects(run('write INCR s:n', 'write SET'), { outcome: 'not-executed' });
+  await assert.rejects(run('write INCR s:a', 'write INCR s:n'), { outcome: 'executed' });
+  assert.equal(await warlock.get('s:n'), '2');
+  await warlock.lock('section');
+});
+
+test('calls that are made together run in their order, also beside mistakes', async () => {
+  const relay = await Relay.start(cluster.gateway(1));
+  const warlock = await client([relay.url, cluster.gateway(2)]);
+  await warlock.set('ordered', 0);
+  const mistakes = [['SET'], ['LPOP', 'ordered'], ['SELECT', 1], ['HLEN', 'ordered']];
+  for (const first of [0, 100]) {
+    const calls = range(100).flatMap((turn) => [
+      warlock.get('ordered').then(Number),
+      warlock.command('INCR', 'ordered'),
+      ...(first === 0 && mistakes[turn] ? [assert.rejects(warlock.command(mistakes[turn]))] : []),
+    ]);
+    const results = (await Promise.all(calls)).filter((it) => it !== undefined);
+    assert.deepEqual(
+      results,
+      range(100).flatMap((it) => [first + it, first + it + 1]),
+    );
+    relay.losesResponses = true;
+  }
+});
+
+test('locks share a session, and one that is lost leaves the others held', async () => {
+  const warlock = await client();
+  const take = (name, options) => warlock.lock(`shared:${name}`, { ttl: 6000, ...options });
+  const [kept, forced, limited] = await Promise.all([take(1), take(2), take(3, { maxHold: 500 })]);
+  const sessionOf = async (it) => (await warlock.read('LOCK.INFO', it.name)).holders[0].session;
+  assert.equal(await sessionOf(kept), await sessionOf(forced));
+  await warlock.command('LOCK.FORCE', forced.name, 'a test');
+  await eventually(() => assert.ok(!forced.isHeld && !limited.isHeld));
+  await take(3);
+  assert.ok(kept.isHeld);
+});
+
+test('an idle session does not keep a program from ending', async () => {
+  const source = `import { connect } from '${import.meta.resolve('../dist/index.js')}';
+    const warlock = await connect('${cluster.gateway(1)}');
+    await warlock.section('idle', (section) => section.write('INCR', 'idle'));`;
+  const words = ['--input-type=module', '--eval', source];
+  await promisify(execFile)(process.execPath, words, { timeout: IDLE_MS / 2 });
 });
 
 test('close() saves the changes of shared objects, or fails', async (t) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 use tokio::task::{JoinHandle, spawn_blocking};
-use warlock_client::{Client, Command, Credentials, Error, Guard, Options, Session};
+use warlock_client::{Client, Command, Credentials, Error, Guard, Options, Section, Session};
 
 struct Actor {
     client: Client,
@@ -59,10 +59,26 @@ impl Actor {
             "misuse" => {
                 return self.guarded(Command::new("LOCK.CHECK").arg(&self.name).arg("1")).await;
             }
+            "add" => return self.add().await,
+            "read" => return self.guarded(Command::new("GET").arg(&self.name)).await,
             "block" | "idle" => {}
             _ => return Err(Error::Usage("there is no such action")),
         }
         Ok("ok".to_owned())
+    }
+
+    async fn add(&mut self) -> Result<String, Error> {
+        let session = match self.session.take().filter(|it| !it.remaining().is_zero()) {
+            Some(session) => session,
+            None => self.client.session(self.ttl).await?,
+        };
+        let guard = self.session.insert(session).lock(&self.name).wait().await?;
+        let add = async |section: &mut Section| {
+            let old: Option<u64> = section.read(&Command::new("GET").arg(&self.name)).await?;
+            section.write(Command::new("INCR").arg(&self.name));
+            Ok((old.unwrap_or(0) + 1).to_string())
+        };
+        guard.section(add).await
     }
 
     async fn guarded(&self, command: Command) -> Result<String, Error> {
@@ -82,6 +98,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             Ok(answer) => answer,
             Err(Error::Lost(_)) => "lost".to_owned(),
             Err(error) if error.is_denied() => "denied".to_owned(),
+            Err(error) if error.is_unknown() => "unknown".to_owned(),
             Err(error) => error.to_string(),
         };
         writeln!(io::stdout(), "{answer}")?;

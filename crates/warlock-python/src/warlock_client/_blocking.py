@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import inspect
 import sys
@@ -27,6 +28,7 @@ from ._core.ledger import Loss
 from ._core.lock import BaseHeldLock, BaseLock, finished
 from ._core.native import caller
 from ._core.runtime import Runtime, Yielding, run
+from ._core.section import BaseSection
 from ._core.watch import BaseWatcher, Change, Reset
 
 if TYPE_CHECKING:
@@ -71,6 +73,24 @@ class Warlock(BaseWarlock):
         return Lock(
             self._client, Terms.of([name, *also], wait, shared, permits, reentrant, max_hold)
         )
+
+    @contextlib.contextmanager
+    def section(
+        self,
+        name: Text,
+        *also: Text,
+        wait: float | None = None,
+        permits: int | None = None,
+        max_hold: float | None = None,
+    ) -> Iterator[Section]:
+        """A block that holds a lock, and commits its writes together with the release.
+
+        If the block raises, nothing is written. The arguments are those of `lock`.
+        """
+        with self.lock(name, *also, wait=wait, permits=permits, max_hold=max_hold) as held:
+            section = Section(held)
+            yield section
+            run(section._finish())
 
     def election(self, name: Text) -> Election:
         """The election of this name. Nothing is sent yet."""
@@ -229,6 +249,26 @@ class Pipeline(BasePipeline, Commands):
         With `release`, the same step releases the lock, even if the cluster fails a command.
         """
         return run(self._commit(raise_on_error, release))
+
+
+class Section(BaseSection, Commands):
+    """redis-py's commands under a lock. Reads are executed at once, and writes are collected."""
+
+    def __init__(self, held: HeldLock) -> None:
+        super().__init__(held._contender)
+        self._held = held
+
+    @property
+    def lost(self) -> LossEvent:
+        """Set when the lock must not be relied on any more. Nothing is written then."""
+        return self._held.lost
+
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        call = self._codec.call(args, options)
+        return run(self._read(call)) if call.is_read else self._write(call)
+
+    def script_load(self, script: Any) -> Any:
+        return self._note_script(script)
 
 
 class Session:

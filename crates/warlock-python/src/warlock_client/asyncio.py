@@ -1,13 +1,14 @@
 """The interface of `warlock_client` for asyncio.
 
 async with Warlock("127.0.0.1:7001", ttl=10) as warlock:
-    async with warlock.lock("report", wait=30) as lock:
-        await lock.guarded.set("report:state", "done")
+    async with warlock.section("report", wait=30) as section:
+        await section.set("report:state", "done")
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import sys
@@ -34,16 +35,25 @@ from ._core.login import redis_options
 from ._core.native import caller
 from ._core.on_behalf import OnBehalf, calling_task
 from ._core.runtime import Asyncio, Runtime
+from ._core.section import BaseSection
 from ._core.watch import BaseWatcher, Change, Reset
-from .errors import LockLost, LockTimeout, OutcomeUnknown, Rejected, Unavailable, WarlockError
+from .errors import (
+    CommitFailed,
+    LockLost,
+    LockTimeout,
+    OutcomeUnknown,
+    Rejected,
+    Unavailable,
+    WarlockError,
+)
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
 __all__ = [
-    "Change", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout", "OutcomeUnknown",
-    "Rejected", "Reset", "Session", "Unavailable", "Warlock", "WarlockError", "Watcher",
-    "redis_options",
+    "Change", "CommitFailed", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout",
+    "OutcomeUnknown", "Rejected", "Reset", "Section", "Session", "Unavailable", "Warlock",
+    "WarlockError", "Watcher", "redis_options",
 ]  # fmt: skip
 
 P = ParamSpec("P")
@@ -85,6 +95,24 @@ class Warlock(BaseWarlock):
         return Lock(
             self._client, Terms.of([name, *also], wait, shared, permits, reentrant, max_hold)
         )
+
+    @contextlib.asynccontextmanager
+    async def section(
+        self,
+        name: Text,
+        *also: Text,
+        wait: float | None = None,
+        permits: int | None = None,
+        max_hold: float | None = None,
+    ) -> AsyncIterator[Section]:
+        """A block that holds a lock, and commits its writes together with the release.
+
+        If the block raises, nothing is written. The arguments are those of `lock`.
+        """
+        async with self.lock(name, *also, wait=wait, permits=permits, max_hold=max_hold) as held:
+            section = Section(held)
+            yield section
+            await section._finish()
 
     def election(self, name: Text) -> Election:
         """The election of this name. Nothing is sent yet."""
@@ -251,6 +279,26 @@ class Pipeline(BasePipeline, Commands):
         With `release`, the same step releases the lock, even if the cluster fails a command.
         """
         return await self._commit(raise_on_error, release)
+
+
+class Section(BaseSection, Commands):
+    """redis-py's commands under a lock. Reads are executed at once, and writes are collected."""
+
+    def __init__(self, held: HeldLock) -> None:
+        super().__init__(held._contender)
+        self._held = held
+
+    @property
+    def lost(self) -> LossEvent:
+        """Set when the lock must not be relied on any more. Nothing is written then."""
+        return self._held.lost
+
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        call = self._codec.call(args, options)
+        return self._read(call) if call.is_read else self._write(call)
+
+    async def script_load(self, script: Any) -> Any:
+        return self._note_script(script)
 
 
 class Session:

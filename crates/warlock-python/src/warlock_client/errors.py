@@ -28,3 +28,11 @@ class Rejected(WarlockError, redis.ConnectionError):
 
 class OutcomeUnknown(WarlockError):
     """A command was sent, and the cluster has not told whether it was executed."""
+
+
+class CommitFailed(WarlockError):
+    """The cluster has refused the writes of a section, or has `executed` them with an error."""
+
+    def __init__(self, message: str, executed: bool = False) -> None:
+        super().__init__(message)
+        self.executed = executed

@@ -213,7 +213,7 @@ export class App<State extends object, Operations extends Record<string, Operati
     if (!this.#history.last) return null;
     const id = `${partsOf(this.#history.last[0]).epoch}-*`;
     const words = ['XADD', this.#key(warlock, 'calls'), 'NOMKSTREAM', ...trim, id, ...fields];
-    return (await warlock.once.send(words, Infinity))['result'];
+    return (await warlock.patient.send(words, 'write'))['result'];
   }
 
   #settle({ id, outcome, isCheckpointDue }: Applied): void {

@@ -44,7 +44,7 @@ export class Election {
   async *observe(options: { signal?: AbortSignal } = {}): AsyncGenerator<Leader | null> {
     checkOptions('observe', options, 'signal');
     const ending = new AbortController();
-    const undo = onAbort([options.signal, this.locker.sessions.http.closing.signal], () =>
+    const undo = onAbort([options.signal, this.locker.ledgers.sessions.http.closing.signal], () =>
       ending.abort(),
     );
     try {
@@ -61,7 +61,7 @@ export class Election {
 
   async #ask(limits?: { signal: AbortSignal; timeoutMs: number }): Promise<Leader | null> {
     const request = { method: 'POST', path: '/v1/command', body: ['LOCK.INFO', this.name] };
-    const { result } = await this.locker.sessions.http.send({
+    const { result } = await this.locker.ledgers.sessions.http.send({
       ...request,
       ...limits,
       isHarmless: true,

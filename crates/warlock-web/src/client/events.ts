@@ -1,6 +1,6 @@
 /** The events of a client's requests for locks, over one WebSocket while any waits. */
 
-import { Listeners, onAbort, randomId } from '../util.js';
+import { onAbort, randomId } from '../util.js';
 import type { Http } from './http.js';
 import { Socket } from './socket.js';
 
@@ -12,16 +12,14 @@ const LINGER_MS = 500;
 /** After a refusal, by an old node or for a missing right, waiters look for so long instead. */
 const REFUSED_MS = 60_000;
 
-/** What has become of the request of an owner. Without one, events may have been missed. */
-export interface News {
-  owner?: string | undefined;
-  granted?: number | undefined;
-}
+/** Is told the token of a grant. Without one, its request has ended or events may be missing. */
+type Listener = (granted?: number) => void;
 
 export class LockEvents {
   /** The channel for `NOTIFY`, while its messages arrive. */
   channel: string | undefined;
-  readonly #waiters = new Listeners<News>();
+  /** By owner. */
+  readonly #waiters = new Map<string, Listener>();
   #socket: Socket<{ type: string; text?: string }> | undefined;
   #linger: ReturnType<typeof setTimeout> | undefined;
   #refusedAt = -Infinity;
@@ -34,11 +32,11 @@ export class LockEvents {
   }
 
   /** Returns a function that removes the listener. */
-  listen(listener: (news: News) => void): () => void {
+  listen(owner: string, listener: Listener): () => void {
     clearTimeout(this.#linger);
-    const remove = this.#waiters.add(listener);
+    this.#waiters.set(owner, listener);
     return () => {
-      remove();
+      this.#waiters.delete(owner);
       if (this.#waiters.size === 0 && this.#socket) {
         this.#linger = setTimeout(() => this.#close(), LINGER_MS);
       }
@@ -56,9 +54,9 @@ export class LockEvents {
       opened: () => this.#socket?.send({ type: 'listen', topic }),
       received: ({ type, text }) => {
         if (type === 'listening') this.#switch(topic);
-        const [event, token, owner] = text?.split(' ') ?? [];
+        const [event, token, owner = ''] = text?.split(' ') ?? [];
         const granted = event === 'granted' ? Number(token) : undefined;
-        if (type === 'message') this.#waiters.emit({ owner, granted });
+        if (type === 'message') this.#waiters.get(owner)?.(granted);
       },
       // An error without a status is a runtime that has no WebSocket.
       lost: (error) => ((error.isPermanent ?? true) ? this.refuse() : this.#switch(undefined)),
@@ -73,7 +71,7 @@ export class LockEvents {
   #switch(channel: string | undefined): void {
     if (channel === this.channel) return;
     this.channel = channel;
-    this.#waiters.emit({});
+    this.#waiters.forEach((tell) => tell());
   }
 
   #close(): void {

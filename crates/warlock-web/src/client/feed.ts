@@ -1,6 +1,6 @@
 /** Follows a feed over server-sent events, from one node to the next. */
 
-import { onAbort, pause } from '../util.js';
+import { onAbort, pause, type Signal } from '../util.js';
 import { refusal, unreachable, type Http } from './http.js';
 import { fromBase64 } from './words.js';
 
@@ -103,7 +103,7 @@ export class Feed implements AsyncIterable<Change> {
     if (this.options.events) query.set('events', String(this.options.events));
     const path = `/v1/feeds/${encodeURIComponent(this.name)}?${query}`;
     let isWon = false;
-    const attempt = async (url: string, over: AbortSignal, address?: string) => {
+    const attempt = async (url: string, over: Signal, address?: string) => {
       const ending = new AbortController();
       const undo = onAbort([over], () => ending.abort());
       const fail = (error: unknown) => Promise.reject(unreachable(url, error));

@@ -1,10 +1,10 @@
 /** Requests to the gateways, with failover. */
 
-import { isRecord, onAbort } from '../util.js';
+import { Ending, isRecord, onAbort, type Signal } from '../util.js';
 import type { Credentials } from './credentials.js';
 import { WarlockError, type Problem } from './error.js';
 import type { Nodes } from './nodes.js';
-import { fetchWith, type Fetch } from './system.js';
+import { exchange, stream, type Answer, type Fetch, type Route } from './system.js';
 import { parse, toBase64, urlSafe } from './words.js';
 
 /** How long one node may take to answer, before the size of the request is counted. */
@@ -33,7 +33,9 @@ export interface Request {
   /** It changes nothing that the caller needs to know of, so its outcome is never in doubt. */
   isHarmless?: boolean;
   timeoutMs?: number;
-  signal?: AbortSignal | undefined;
+  signal?: Signal | undefined;
+  /** Sees each response, and whether another attempt is in doubt. If it throws, the node failed. */
+  inspect?: (response: Record<string, unknown>, isInDoubt: boolean) => void;
 }
 
 export class Http {
@@ -71,6 +73,10 @@ export class Http {
 
   /** One request with the login, to the node at `address` if that is given. */
   fetch(url: string, request: Fetch, address?: string): Promise<Response> {
+    return stream(url, ...this.#complete(request, address));
+  }
+
+  #complete(request: Fetch, address: string | undefined): [Fetch, Route] {
     const file = this.credentials?.current();
     const authorization = this.#authorization(file);
     // This keeps the browser from opening its own password dialog.
@@ -80,23 +86,33 @@ export class Http {
     };
     if (authorization) headers['Authorization'] = authorization.join(' ');
     if (this.cluster && this.keepsToCluster) headers[CLUSTER] = this.cluster;
-    const whole = { ...request, headers };
-    return file?.pems || address ? fetchWith(url, whole, file?.pems, address) : fetch(url, whole);
+    return [
+      { ...request, headers },
+      { pems: file?.pems, address },
+    ];
   }
 
   /** The JSON of the response. */
   async send(request: Request): Promise<Record<string, unknown>> {
     const body = request.body === undefined ? undefined : JSON.stringify(request.body);
     const uploadMs = (body?.length ?? 0) / BYTES_PER_MS;
-    const ending = new AbortController();
+    const ending = new Ending();
     const undo = onAbort([request.signal, this.closing.signal], () => ending.abort());
-    const attempt = (url: string, over: AbortSignal, address?: string) =>
-      this.#attempt(url, request, body, over, address);
+    const attempt = async (
+      url: string,
+      over: Signal,
+      address: string | undefined,
+      isInDoubt: () => boolean,
+    ) => {
+      const response = await this.#attempt(url, request, body, over, address);
+      if (!over.aborted) request.inspect?.(response, isInDoubt());
+      return response;
+    };
     try {
       return await this.nodes.race(attempt, {
         hedgeMs: this.hedgeMs + uploadMs / 10,
         timeoutMs: (request.timeoutMs ?? this.timeoutMs) + uploadMs,
-        signal: ending.signal,
+        signal: ending,
       });
     } catch (error) {
       if (!(error instanceof WarlockError)) throw error;
@@ -124,22 +140,18 @@ export class Http {
     url: string,
     request: Request,
     body: string | undefined,
-    over: AbortSignal,
+    over: Signal,
     address?: string,
   ) {
-    const ending = new AbortController();
+    const ending = new Ending();
     const limitMs = ATTEMPT_MS + (body?.length ?? 0) / BYTES_PER_MS;
     const timer = setTimeout(() => ending.abort(), limitMs);
     const undo = onAbort([over], () => ending.abort());
-    let response: Response, text: string;
+    let answer: Answer;
     try {
       const { method, path, headers } = request;
-      response = await this.fetch(
-        url + path,
-        { method, headers, body, signal: ending.signal },
-        address,
-      );
-      text = await response.text();
+      const whole = this.#complete({ method, headers, body, signal: ending }, address);
+      answer = await exchange(url + path, ...whole);
     } catch (error) {
       throw unreachable(url, error);
     } finally {
@@ -147,12 +159,12 @@ export class Http {
       undo();
     }
     // A script or a transaction that was executed and has failed. The caller reports its error.
-    const hasFailed = response.status === 500 && isRecord(parseResponse(text)?.['error']);
-    if (!response.ok && !hasFailed) throw refusal(url, response.status, text);
+    const { status, text } = answer;
+    const hasFailed = status === 500 && isRecord(parseResponse(text)?.['error']);
+    if (status >= 300 && !hasFailed) throw refusal(url, status, text);
     const json = parseResponse(text || '{}');
     if (json === undefined) throw refusal(url, 502, text);
-    if (!(this.cluster && this.keepsToCluster))
-      this.cluster = response.headers.get(CLUSTER) ?? undefined;
+    if (!(this.cluster && this.keepsToCluster)) this.cluster = answer.header(CLUSTER) ?? undefined;
     return json;
   }
 }
@@ -178,7 +190,11 @@ export function refusal(url: string, status: number, text: string): WarlockError
     const detail = `${url} answers with the status ${status}, and not as a gateway does`;
     return new WarlockError('unreachable', detail, 'unknown');
   }
-  const problem = json as unknown as Problem;
+  return errorOf(json as unknown as Problem, status);
+}
+
+/** The error for a problem that the gateway has reported. */
+export function errorOf(problem: Problem, status = problem.status): WarlockError {
   // No other node can tell either. The status marks it as permanent.
   if (problem.final) return WarlockError.of({ ...problem, status: 410 });
   return WarlockError.of(problem, status === 504 || status === 500 ? 'unknown' : 'not-executed');

@@ -1,6 +1,6 @@
 /** The time for which a session may be relied on. Threads share it. Its end is final. */
 
-import { pause } from '../util.js';
+import { pause, type Signal } from '../util.js';
 import { WarlockError } from './error.js';
 import type { Http } from './http.js';
 import { nodeProcess } from './system.js';
@@ -15,7 +15,7 @@ export const LOOK_MS = 250;
 export const LOSSES = {
   unconfirmed: 'no renewal was confirmed in time',
   overdue: 'the lock was held for longer than maxHold',
-  ended: 'it has ended, or its lock was taken away',
+  ended: 'it has ended',
 };
 
 /** The places in the memory. A moment takes two. */
@@ -34,16 +34,30 @@ export interface LeaseState {
   session: number;
   ttl: number;
   cells: BigInt64Array;
-  /** A path that must still be found at each renewal. */
-  check?: string;
+  /** It is the session of the client's locks, and does not by itself keep Node from exiting. */
+  isForLocks: boolean;
+}
+
+/** A holder of a lock, or a waiter, which has no token. */
+export interface Claim {
+  names: string[];
+  owner: string;
+  token: number | null;
+}
+
+/** The claims of a session, at some time after the steady clock has shown `askedAt`. */
+export interface Listing {
+  session: number;
+  askedAt: number;
+  claims: Claim[];
 }
 
 export class Lease {
   constructor(readonly state: LeaseState) {}
 
-  static begin(session: number, ttl: number, sent: Moment): Lease {
+  static begin(state: Omit<LeaseState, 'cells'>, sent: Moment): Lease {
     const Memory = nodeProcess ? SharedArrayBuffer : ArrayBuffer;
-    const lease = new Lease({ session, ttl, cells: new BigInt64Array(new Memory(8 * CELLS)) });
+    const lease = new Lease({ ...state, cells: new BigInt64Array(new Memory(8 * CELLS)) });
     lease.#store(RENEWED, sent);
     lease.limit(Number.MAX_SAFE_INTEGER);
     return lease;
@@ -73,25 +87,25 @@ export class Lease {
   }
 
   /** Renews it whenever a `share` of the TTL has passed, until it is over. Throws a refusal. */
-  async keep(http: Http, share: number, signal: AbortSignal, renewed?: () => void): Promise<void> {
+  async keep(http: Http, share: number, signal: Signal, renewed: () => unknown): Promise<void> {
     while (!this.loss && !signal.aborted) {
       const dueMs = this.state.ttl * share - this.#since(RENEWED);
-      if (dueMs > 0) await pause(Math.min(dueMs, 4 * LOOK_MS), signal);
+      if (dueMs > 0) await pause(Math.min(dueMs, 4 * LOOK_MS), signal, this.state.isForLocks);
       else await this.#renew(http, signal).then(renewed);
     }
   }
 
-  /** Fails if the lock of the session was taken away. */
-  async check(http: Http, signal: AbortSignal): Promise<void> {
-    const path = this.state.check;
-    if (path) await http.send({ method: 'GET', path, signal, timeoutMs: Infinity });
+  async list(http: Http, signal: Signal): Promise<Listing> {
+    const [[askedAt], { session }] = [now(), this.state];
+    const request = { method: 'POST', path: '/v1/command', body: ['SESSION.INFO', `${session}`] };
+    const { result } = await http.send({ ...request, signal, isHarmless: true });
+    return { session, askedAt, claims: (result as { locks: Claim[] }).locks };
   }
 
-  async #renew(http: Http, signal: AbortSignal): Promise<void> {
+  async #renew(http: Http, signal: Signal): Promise<void> {
     const [sent, path] = [now(), `/v1/sessions/${this.state.session}`];
     try {
       await http.send({ method: 'PUT', path, signal, timeoutMs: Infinity, isHarmless: true });
-      await this.check(http, signal);
       // The other thread may have renewed while this one was blocked.
       const isLatest = sent[0] >= Atomics.load(this.state.cells, RENEWED);
       if (isLatest && !this.loss) this.#store(RENEWED, sent);

@@ -1,11 +1,12 @@
-/** Native locks. Each has a session of its own, so it is kept for as long as this program runs. */
+/** Native locks. They belong to a session, so they are kept for as long as this program runs. */
 
-import { onAbort, randomId } from '../util.js';
+import { isRead } from './commands.js';
 import { closedError, WarlockError } from './error.js';
-import type { LockEvents } from './events.js';
-import { Waiter } from './queue.js';
-import { checkTime, type Session, type Sessions } from './session.js';
-import type { Reply, Word } from './words.js';
+import { REVOKED, type Ledger, type Ledgers, type Request } from './ledger.js';
+import type { Pipeline } from './pipeline.js';
+import { checkTime, keepCurrent } from './session.js';
+import { Waiter } from './waiter.js';
+import { decode, encode, type Reply, type Word } from './words.js';
 
 export interface LockOptions {
   /** Milliseconds in the queue before the call fails with `lock-held`. The default is no limit. */
@@ -30,17 +31,13 @@ export interface LockOptions {
   signal?: AbortSignal;
 }
 
-interface Executor {
-  command(...words: Word[]): Promise<Reply>;
-  transaction(commands: Word[][]): Promise<Reply[]>;
-}
-
 /** What locks need of their client. */
 export interface Locker {
-  sessions: Sessions;
-  events: LockEvents;
-  executor: Executor;
+  ledgers: Ledgers;
+  calls: Pipeline;
 }
+
+const RELEASED = 'it was released';
 
 /**
  * A lock that was granted. It is renewed in the background. If an operator forces it, the holder
@@ -50,24 +47,37 @@ export interface Locker {
  * files of that thread. A page that is blocked for too long loses its locks.
  */
 export class Lock {
-  /** Whether the first `releaseAfter` has found the lock held, and released it. */
-  #hasFinished: Promise<boolean> | undefined;
+  readonly name: string;
+  /** Why it is over. */
+  #loss: string | undefined;
+  #ending: AbortController | undefined;
+  /** Whether the first release has found the lock held. */
+  #hasLasted: Promise<boolean> | undefined;
 
   private constructor(
-    readonly name: string,
     /** The fencing token. A later grant has a greater one. */
     readonly token: number,
-    private readonly session: Session,
-    private readonly executor: Executor,
-  ) {}
+    private readonly request: Request,
+    private readonly ledger: Ledger,
+    private readonly calls: Pipeline,
+  ) {
+    this.name = request.name;
+    request.lose = (reason) => {
+      this.#end(reason);
+      // After its longest hold, the session ends once the holder has had time to stop.
+      if (reason === REVOKED) ledger.retire(request, true);
+    };
+  }
 
   /** @internal */
   static async acquire(
-    { sessions, events, executor }: Locker,
+    { ledgers, calls }: Locker,
     name: string,
-    { wait = Infinity, ttl, shared, permits, also = [], maxHold = Infinity, signal }: LockOptions,
+    options: LockOptions,
     candidate?: string,
   ): Promise<Lock> {
+    const { wait = Infinity, ttl = 30_000, maxHold = Infinity } = options;
+    const { shared, permits, also = [], signal } = options;
     if (wait !== Infinity) checkTime('wait', wait, 0);
     if (maxHold !== Infinity) checkTime('maxHold', maxHold, 1);
     if (Array.isArray(name) || !Array.isArray(also)) {
@@ -76,73 +86,123 @@ export class Lock {
     if (shared && permits !== undefined) {
       throw new WarlockError('ERR', 'give either shared or permits', 'not-executed', 400);
     }
-    const [path, deadline] = [`/v1/locks/${encodeURIComponent(name)}`, Date.now() + wait];
-    const session = await sessions.open({ ttl, name: 'warlock-web' });
-    const owner = candidate ? `${candidate}#${session.id}` : `web-${randomId()}`;
-    const claim = { name, also, owner, session: session.id, shared, permits };
-    const ending = new AbortController();
-    const undo = onAbort([signal, session.signal], () => ending.abort());
+    encode([name]);
+    const terms = { also, shared, permits, signal, deadline: Date.now() + wait };
+    const [ledger, request] = await ledgers.enter(ttl, maxHold !== Infinity, `${name}`, candidate);
+    const { session } = ledger;
     try {
-      const waiter = new Waiter(sessions.http, events, claim, deadline, ending.signal);
-      const token = await waiter.wait().finally(undo);
+      const token = await new Waiter(ledger, request, terms).wait();
       session.signal.throwIfAborted();
-      session.hold(`${path}?token=${token}`, maxHold);
-      return new Lock(name, token, session, executor);
+      if (maxHold !== Infinity) session.limit(maxHold);
+      return new Lock(token, request, ledger, calls);
     } catch (error) {
-      if (sessions.isClosed) throw closedError();
-      const reason: unknown = session.signal.aborted ? session.signal.reason : error;
-      // This also takes back a request whose outcome is unknown.
-      session.close().catch(() => undefined);
+      // If an earlier attempt of a try is granted after all, the next listing finds it.
+      const hasNoClaim = wait === 0 && error instanceof WarlockError && error.code === 'lock-held';
+      ledger.retire(request, hasNoClaim || ledgers.sessions.isClosed);
+      if (ledgers.sessions.isClosed) throw closedError();
+      const isGone = error instanceof WarlockError && error.code === 'NOSESSION';
+      if (isGone) session.close().catch(() => undefined);
+      const reason: unknown = session.isAlive ? error : session.signal.reason;
       throw reason instanceof WarlockError ? WarlockError.of(reason) : reason;
     }
   }
 
   /** Aborts when the lock is released or lost. Stop the work that it protects then. */
   get signal(): AbortSignal {
-    return this.session.signal;
+    if (!this.#ending) {
+      this.#ending = new AbortController();
+      if (this.#loss) this.#ending.abort(this.#error());
+      keepCurrent(this.#ending.signal, () => this.isHeld);
+    }
+    return this.#ending.signal;
   }
 
   /** Whether it was neither released nor lost. `guard` is the only check without a delay. */
   get isHeld(): boolean {
-    return this.session.isAlive;
+    if (!this.#loss && this.ledger.session.isAlive) this.ledger.owner.catchUp();
+    return !this.#loss;
   }
 
-  /** Executes a command only if this grant still holds the lock. Fails with `FENCED` otherwise. */
-  guard(...words: Word[]): Promise<Reply> {
-    // After the longest hold the cluster would still execute it, until the release.
-    if (this.session.isOverdue) return Promise.reject(this.signal.reason as WarlockError);
-    return this.executor.command(...this.#guarded(words)).catch((error: unknown) => {
-      if (!this.#isLoss(error)) throw error;
-      this.release().catch(() => undefined);
-      throw (error as WarlockError).unexecuted();
-    });
+  /**
+   * Executes a command only if this grant still holds the lock. Fails with `FENCED` otherwise. No
+   * earlier write with an unknown outcome takes effect after a guarded read.
+   */
+  async guard(...words: Word[]): Promise<Reply> {
+    const command = this.#guarded(words);
+    try {
+      return decode((await this.calls.send(command, isRead(command) ? 'read' : 'write'))['result']);
+    } catch (error) {
+      if (this.#isLoss(error)) this.request.lose?.(REVOKED);
+      throw error;
+    }
   }
 
   /** As `guard`, and releases the lock in the same step, even if the command fails. */
   async releaseAfter(...words: Word[]): Promise<Reply> {
-    if (this.session.isOverdue) throw this.signal.reason;
-    const commands = [this.#guarded(words), ['LOCK.RELEASE', this.name, this.token]];
-    this.session.abort();
-    const replies = this.executor.transaction(commands).catch((error: unknown) => {
+    return (await this.commit([words]))[0] ?? null;
+  }
+
+  /** @internal Executes the commands and the release as one transaction. */
+  async commit(writes: Word[][]): Promise<Reply[]> {
+    const commands = [...writes.map((it) => this.#guarded(it)), this.#release];
+    this.#end(RELEASED);
+    const replies = this.calls.send(commands, 'write').catch((error: unknown) => {
       throw this.#isLoss(error) ? (error as WarlockError).unexecuted() : error;
     });
-    this.#hasFinished ??= replies.then(
+    const isExecuted = replies.then(
       () => true,
       (it: unknown) => it instanceof WarlockError && it.outcome === 'executed',
     );
-    // Nobody needs to wait for this. If it fails, the session expires.
-    this.#hasFinished.then(() => this.session.close()).catch(() => undefined);
-    return (await replies)[0] ?? null;
+    this.#hasLasted ??= isExecuted;
+    this.ledger.retire(this.request, await isExecuted);
+    return (decode((await replies)['results']) as Reply[]).slice(0, -1);
   }
 
-  /** @internal Whether it has lasted. Asks the cluster, because an operator may have forced it. */
-  verify(): Promise<boolean> {
-    return this.#hasFinished ?? this.session.verify();
-  }
-
-  /** Releases all names of the lock. */
+  /** Releases all names of the lock. If that fails, the client keeps trying. */
   async release(): Promise<void> {
-    if (!this.#hasFinished || !(await this.#hasFinished)) await this.session.close();
+    await this.finish();
+  }
+
+  /** @internal Releases it, and tells whether it has lasted until then. */
+  finish(): Promise<boolean> {
+    return (this.#hasLasted ??= this.#giveBack());
+  }
+
+  /** @internal Why it has not lasted. */
+  get loss(): string {
+    return this.#loss === undefined || this.#loss === RELEASED ? REVOKED : this.#loss;
+  }
+
+  async #giveBack(): Promise<boolean> {
+    const wasHeld = this.isHeld;
+    this.#end(RELEASED);
+    try {
+      if (this.#loss !== REVOKED) await this.calls.send(this.#release, 'repeatable');
+      this.ledger.retire(this.request, true);
+      return wasHeld;
+    } catch (error) {
+      const { code, outcome } = error as WarlockError;
+      this.ledger.retire(this.request, ['FENCED', 'closed'].includes(code));
+      // An attempt whose reply was lost may have released it.
+      if (code === 'FENCED') return wasHeld && outcome === 'unknown';
+      if (code === 'closed' || !wasHeld) return wasHeld;
+      this.#hasLasted = Promise.resolve(true);
+      throw error;
+    }
+  }
+
+  get #release(): unknown[] {
+    return ['LOCK.RELEASE', this.name, `${this.token}`];
+  }
+
+  #end(reason: string): void {
+    if (this.#loss) return;
+    this.#loss = reason;
+    this.#ending?.abort(this.#error());
+  }
+
+  #error(): WarlockError {
+    return new WarlockError('lost', this.#loss ?? RELEASED);
   }
 
   /** A command itself may be refused for another token. */
@@ -151,7 +211,9 @@ export class Lock {
     return isFenced && error.detail.startsWith(`token ${this.token} `);
   }
 
-  #guarded(words: Word[]): Word[] {
-    return ['LOCK.GUARD', this.name, this.token, ...words.flat()];
+  #guarded(words: Word[]): unknown[] {
+    // After the longest hold the cluster would still execute it, until the release.
+    if (this.ledger.session.isOverdue) throw this.#error();
+    return encode(['LOCK.GUARD', this.name, this.token, ...words.flat()]);
   }
 }

@@ -1,6 +1,6 @@
 /** The gateways of a cluster, and the choice among them. */
 
-import { Deferred, Listeners, onAbort, pause } from '../util.js';
+import { Deferred, Ending, Listeners, onAbort, pause, type Signal } from '../util.js';
 import { WarlockError } from './error.js';
 import { addressesOf } from './system.js';
 
@@ -14,8 +14,16 @@ export interface Race {
   /** After this time without an answer, the next node is asked as well. */
   hedgeMs: number;
   timeoutMs: number;
-  signal?: AbortSignal | undefined;
+  signal?: Signal | undefined;
 }
+
+/** `isInDoubt` tells whether another attempt may have taken effect, or may still. */
+type Attempt<T> = (
+  url: string,
+  over: Signal,
+  address: string | undefined,
+  isInDoubt: () => boolean,
+) => Promise<T>;
 
 export class Nodes {
   /** The best one first. A URL may be followed by a space and one address of its name. */
@@ -56,14 +64,14 @@ export class Nodes {
    * Calls `attempt` on one node after the other until one succeeds, so it must be repeatable. An
    * attempt fails with a {@link WarlockError}, which says whether it may have taken effect.
    */
-  async race<T>(
-    attempt: (url: string, signal: AbortSignal, address?: string) => Promise<T>,
-    { hedgeMs, timeoutMs, signal }: Race,
-  ): Promise<T> {
-    const [over, result] = [new AbortController(), new Deferred<T>()];
+  async race<T>(attempt: Attempt<T>, { hedgeMs, timeoutMs, signal }: Race): Promise<T> {
+    const [over, result] = [new Ending(), new Deferred<T>()];
     const running = new Set<string>();
-    let [isInDoubt, failures, alarm] = [false, 0, new AbortController()];
-    let last = new WarlockError('unreachable', `no answer from ${this.all.join(' or ')}`);
+    let [isInDoubt, failures, alarm] = [false, 0, new Ending()];
+    let last: WarlockError | undefined;
+    const silence = () =>
+      new WarlockError('unreachable', `no answer from ${this.all.join(' or ')}`);
+    const hasRival = () => isInDoubt || running.size > 1;
     const fail = ({ code, detail, status }: WarlockError) => {
       const outcome = isInDoubt || running.size > 0 ? 'unknown' : 'not-executed';
       result.reject(new WarlockError(code, detail, outcome, status));
@@ -72,34 +80,36 @@ export class Nodes {
       running.add(url);
       try {
         const [origin, address] = split(url);
-        result.resolve(await attempt(origin, over.signal, address));
-        if (!over.signal.aborted) this.#prefer(url);
+        result.resolve(await attempt(origin, over, address, hasRival));
+        if (!over.aborted) this.#prefer(url);
       } catch (error) {
         running.delete(url);
-        if (over.signal.aborted) return;
+        if (over.aborted) return;
         if (!(error instanceof WarlockError)) return result.reject(error);
         isInDoubt ||= error.outcome === 'unknown';
         if (error.isPermanent) return fail(error);
-        if (error.status !== 0 || last.status === 0) last = error;
+        if (error.status !== 0 || !last?.status) last = error;
         failures += 1;
         this.demote(url);
         alarm.abort();
       }
     };
     const drive = async () => {
-      for (let rounds = 0; !over.signal.aborted;) {
-        alarm = new AbortController();
+      for (let rounds = 0; !over.aborted;) {
+        alarm = new Ending();
         const url = this.#urls.find((it) => !running.has(it));
         if (url !== undefined) void start(url);
-        await pause(hedgeMs, alarm.signal);
-        if (url !== undefined && !over.signal.aborted) {
+        await pause(hedgeMs, alarm);
+        if (over.aborted) return;
+        if (url !== undefined) {
           void this.#resolve(split(url)[0]).then((hasNew) => hasNew && alarm.abort());
         }
         if (failures < (rounds + 1) * this.#urls.length) continue;
-        await pause(Math.min(BACKOFF_MIN_MS * 2 ** rounds++, BACKOFF_MAX_MS), over.signal);
+        await pause(Math.min(BACKOFF_MIN_MS * 2 ** rounds++, BACKOFF_MAX_MS), over);
       }
     };
-    const timer = timeoutMs < 2 ** 31 ? setTimeout(() => fail(last), timeoutMs) : undefined;
+    const timer =
+      timeoutMs < 2 ** 31 ? setTimeout(() => fail(last ?? silence()), timeoutMs) : undefined;
     const undo = [
       onAbort([signal], () => fail(new WarlockError('aborted', 'the call was aborted'))),
       this.moves.add(() => running.has(this.#urls[0]!) || alarm.abort()),

@@ -1,12 +1,13 @@
 /** Sessions that renew themselves. */
 
+import { inBackground, type Timer } from '../util.js';
 import { closedError, WarlockError } from './error.js';
 import type { Http } from './http.js';
 import { Lease, LOOK_MS, LOSSES, now, TRUSTED_SHARE } from './lease.js';
 import { Standby } from './standby.js';
 
-/** How long the thread outlasts the last session, so that a series of locks shares one. */
-const IDLE_MS = 2000;
+/** How long the thread outlasts the last session, so that a series of them shares one. */
+export const IDLE_MS = 60_000;
 
 export interface SessionOptions {
   /**
@@ -22,7 +23,7 @@ export interface SessionOptions {
 export class Sessions {
   readonly standby: Standby;
   readonly #all = new Set<Session>();
-  #idle: ReturnType<typeof setTimeout> | undefined;
+  #idle: Timer | undefined;
   #isClosed = false;
 
   constructor(readonly http: Http) {
@@ -33,7 +34,7 @@ export class Sessions {
     return this.#isClosed;
   }
 
-  async open({ ttl = 30_000, name }: SessionOptions): Promise<Session> {
+  async open({ ttl = 30_000, name }: SessionOptions, isForLocks = false): Promise<Session> {
     checkTime('ttl', ttl, 1000);
     await this.standby.prepare();
     this.http.keepsToCluster = true;
@@ -42,7 +43,10 @@ export class Sessions {
     const { id } = await this.http.send(request);
     // This session holds nothing, and expires.
     if (this.#isClosed) throw closedError();
-    const session = new Session(this, Lease.begin(id as number, ttl, sent));
+    const session = new Session(
+      this,
+      Lease.begin({ session: id as number, ttl, isForLocks }, sent),
+    );
     this.#all.add(session);
     clearTimeout(this.#idle);
     return session;
@@ -50,7 +54,7 @@ export class Sessions {
 
   forget(session: Session): void {
     if (this.#all.delete(session) && this.#all.size === 0) {
-      this.#idle = inBackground(IDLE_MS, () => this.standby.stop());
+      this.#idle = inBackground(() => this.standby.stop(), IDLE_MS);
     }
   }
 
@@ -66,22 +70,16 @@ export class Session {
   readonly id: number;
   readonly #ending = new AbortController();
   #isOver = false;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timer: Timer | undefined;
 
   /** @internal */
   constructor(
     private readonly owner: Sessions,
-    private readonly lease: Lease,
+    /** @internal */
+    readonly lease: Lease,
   ) {
     this.id = lease.state.session;
-    // No timer has run yet when work that has blocked the event loop looks at the signal.
-    const throwIfAborted = () => {
-      if (!this.isAlive) throw this.signal.reason;
-    };
-    Object.defineProperties(this.signal, {
-      aborted: { get: () => !this.isAlive },
-      throwIfAborted: { value: throwIfAborted },
-    });
+    keepCurrent(this.signal, () => this.isAlive);
     this.#watch();
     const cover = () => lease.loss ?? owner.standby.cover(lease.state);
     cover();
@@ -105,30 +103,15 @@ export class Session {
     return !this.isAlive && this.lease.loss === LOSSES.overdue;
   }
 
-  /** @internal Ends the session when the lock at the path `check` does, or after `maxHold`. */
-  hold(check: string, maxHold: number): void {
-    this.lease.state.check = check;
-    if (maxHold !== Infinity) this.lease.limit(maxHold);
-    this.owner.standby.cover(this.lease.state);
+  /** @internal Ends the session after so many milliseconds, whether or not it is renewed. */
+  limit(ms: number): void {
+    if (this.isAlive) this.lease.limit(ms);
     this.#watch();
-  }
-
-  /** @internal Asks the cluster, because an operator may have forced the lock. */
-  verify(): Promise<boolean> {
-    return this.lease.check(this.owner.http, this.signal).then(
-      () => this.isAlive,
-      () => false,
-    );
-  }
-
-  /** @internal Aborts the signal and stops the renewals, but sends nothing. */
-  abort(): void {
-    this.#end('it was closed');
   }
 
   /** Ends the session, which deletes its keys and releases its locks. */
   async close(): Promise<void> {
-    this.abort();
+    this.#end('it was closed');
     clearTimeout(this.#timer);
     try {
       await this.owner.http.send({ method: 'DELETE', path: `/v1/sessions/${this.id}` });
@@ -144,7 +127,8 @@ export class Session {
   #watch(): void {
     if (!this.isAlive) return;
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#watch(), Math.min(this.lease.leftMs, LOOK_MS));
+    const start = this.lease.state.isForLocks ? inBackground : setTimeout;
+    this.#timer = start(() => this.#watch(), Math.min(this.lease.leftMs, LOOK_MS));
   }
 
   #end(reason: string): void {
@@ -153,19 +137,24 @@ export class Session {
     this.lease.end(LOSSES.ended);
     clearTimeout(this.#timer);
     // After its longest hold, the holder has as long to stop as before an expiry.
-    this.#timer = inBackground(this.lease.state.ttl * (1 - TRUSTED_SHARE), () => {
+    const leave = () => {
       if (reason === LOSSES.overdue) this.close().catch(() => undefined);
       else this.owner.forget(this);
-    });
+    };
+    this.#timer = inBackground(leave, this.lease.state.ttl * (1 - TRUSTED_SHARE));
     this.#ending.abort(new WarlockError('lost', `the session is over: ${reason}`));
   }
 }
 
-/** A timer that does not keep Node from exiting. */
-function inBackground(ms: number, action: () => void): ReturnType<typeof setTimeout> {
-  const timer = setTimeout(action, ms);
-  (timer as { unref?(): void }).unref?.();
-  return timer;
+/** No timer has run yet when work that has blocked the event loop looks at a signal. */
+export function keepCurrent(signal: AbortSignal, lasts: () => boolean): void {
+  const throwIfAborted = () => {
+    if (!lasts()) throw signal.reason;
+  };
+  Object.defineProperties(signal, {
+    aborted: { get: () => !lasts() },
+    throwIfAborted: { value: throwIfAborted },
+  });
 }
 
 /** Refuses a time in seconds or with a unit, which other interfaces of Warlock take. */

@@ -1,6 +1,6 @@
 /** A WebSocket that moves to another node when its own fails or falls silent. */
 
-import { onAbort, pause } from '../util.js';
+import { onAbort, pause, type Signal } from '../util.js';
 import { closedError, WarlockError, type Problem } from './error.js';
 import type { Http } from './http.js';
 import { pinnedTo } from './system.js';
@@ -97,7 +97,7 @@ export class Socket<Incoming> {
     const undo = onAbort([this.#ending.signal], () => connecting.abort());
     let refusal: WarlockError | undefined;
     void this.#diagnose(connecting.signal).then((error) => (refusal = error) && connecting.abort());
-    const attempt = async (url: string, over: AbortSignal, address?: string) => {
+    const attempt = async (url: string, over: Signal, address?: string) => {
       const Class = await webSocketClass(this.http, address);
       if (over.aborted) throw closedError();
       return new Promise<{ ended: Promise<WarlockError> }>((resolve, reject) => {

@@ -2,7 +2,7 @@
 
 import { Credentials } from './credentials.js';
 import { Http } from './http.js';
-import { Lease, LOOK_MS, LOSSES } from './lease.js';
+import { Lease, LOOK_MS, LOSSES, type Listing } from './lease.js';
 import { Nodes } from './nodes.js';
 import type { Order } from './standby.js';
 import { builtin } from './system.js';
@@ -10,6 +10,7 @@ import { builtin } from './system.js';
 /** The program renews after a third of the TTL, and this thread a little later. */
 const OVERDUE_SHARE = 0.4;
 
+const threads = await builtin('worker_threads');
 const covered = new Map<number, { lease: Lease; ending: AbortController }>();
 let connecting: Promise<Http> | undefined;
 
@@ -23,12 +24,15 @@ async function cover(order: Order): Promise<void> {
   http.nodes.learn(order.urls);
   [http.cluster, http.keepsToCluster] = [order.cluster, true];
   const known = covered.get(order.lease.session);
-  if (known) return void Object.assign(known.lease.state, order.lease);
+  if (known) return;
   const [lease, ending] = [new Lease(order.lease), new AbortController()];
   covered.set(order.lease.session, { lease, ending });
-  await lease.keep(http, OVERDUE_SHARE, ending.signal).catch(() => lease.end(LOSSES.ended));
+  const report = (listing: Listing) => threads.workerData.postMessage(listing);
+  const list = () =>
+    void (order.lease.isForLocks && lease.list(http, ending.signal).then(report, () => undefined));
+  await lease.keep(http, OVERDUE_SHARE, ending.signal, list).catch(() => lease.end(LOSSES.ended));
   covered.delete(order.lease.session);
 }
 
 setInterval(() => covered.forEach(({ lease, ending }) => lease.loss && ending.abort()), LOOK_MS);
-(await builtin('worker_threads')).parentPort.on('message', (order: Order) => void cover(order));
+threads.parentPort.on('message', (order: Order) => void cover(order));

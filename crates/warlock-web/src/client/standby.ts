@@ -2,13 +2,13 @@
 
 import type { Reading } from './credentials.js';
 import type { Http, Login } from './http.js';
-import type { LeaseState } from './lease.js';
-import { builtin, nodeProcess, type Modules, type Thread } from './system.js';
+import type { LeaseState, Listing } from './lease.js';
+import { builtin, nodeProcess, type Modules, type Port, type Thread } from './system.js';
 
 /** Not a literal in `new URL`, which bundlers would take for a worker of the page. */
 const PROGRAM = ['.', 'standby-thread.js'].join('/');
 
-/** What the thread is told when a lease begins, changes or is renewed. */
+/** What the thread is told when a lease begins or is renewed. */
 export interface Order {
   lease: LeaseState;
   urls: string[];
@@ -21,6 +21,7 @@ export interface Order {
 export class Standby {
   #threads: Modules['worker_threads'] | undefined;
   #thread: Thread | undefined;
+  #listings: Port | undefined;
   #hasFailed = false;
 
   constructor(private readonly http: Http) {}
@@ -49,13 +50,22 @@ export class Standby {
     }
   }
 
+  /** The next listing that the thread has made after a renewal. It needs no event loop. */
+  takeListing(): Listing | undefined {
+    const received = this.#listings && this.#threads?.receiveMessageOnPort(this.#listings);
+    return received?.message as Listing | undefined;
+  }
+
   stop(): void {
     void this.#thread?.terminate();
     this.#thread = undefined;
   }
 
   #start(threads: Modules['worker_threads']): Thread {
-    const thread = new threads.Worker(new URL(PROGRAM, import.meta.url), { execArgv: [] });
+    const { port1, port2 } = new threads.MessageChannel();
+    const options = { execArgv: [], workerData: port2, transferList: [port2] };
+    const thread = new threads.Worker(new URL(PROGRAM, import.meta.url), options);
+    this.#listings = port1;
     thread.on('error', (error) => this.#fail(error));
     thread.unref();
     return thread;

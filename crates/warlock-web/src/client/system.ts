@@ -1,5 +1,7 @@
 /** What only Node has. Pages share this code, so no bundler may see the imports. */
 
+import { onAbort, type Signal } from '../util.js';
+
 interface Emitter {
   on<T>(event: string, listener: (value: T) => void): unknown;
 }
@@ -10,13 +12,19 @@ export interface Thread extends Emitter {
   terminate(): Promise<unknown>;
 }
 
-interface Incoming {
+export interface Port {
+  postMessage(message: unknown): void;
+}
+
+interface Incoming extends Emitter {
+  setEncoding(name: 'utf8'): void;
   statusCode: number;
   headers: Record<string, string>;
 }
 
 interface Client {
-  request(url: string, options: object): Emitter & { end(body?: string): void };
+  Agent: new (options: object) => object;
+  request(options: object): Emitter & { end(body?: string): void; destroy(): void };
 }
 
 export interface Modules {
@@ -30,7 +38,13 @@ export interface Modules {
   path: { resolve(path: string): string };
   stream: { Readable: { toWeb(stream: Incoming): ReadableStream } };
   tls: { createSecureContext(options: Pems): unknown };
-  worker_threads: { Worker: new (url: URL, options: object) => Thread; parentPort: Thread };
+  worker_threads: {
+    Worker: new (url: URL, options: object) => Thread;
+    MessageChannel: new () => { port1: Port; port2: Port };
+    receiveMessageOnPort(port: Port): { message: unknown } | undefined;
+    parentPort: Thread;
+    workerData: Port;
+  };
 }
 
 interface Process {
@@ -50,8 +64,26 @@ export interface Fetch {
   method?: string;
   headers?: Record<string, string>;
   body?: string | undefined;
-  signal: AbortSignal;
+  signal: Signal;
 }
+
+/** A whole response. */
+export interface Answer {
+  status: number;
+  text: string;
+  header(name: string): string | null | undefined;
+}
+
+/** How Node reaches a gateway. */
+export interface Route {
+  pems: Pems | undefined;
+  address: string | undefined;
+}
+
+/** Connections stay open for so long without a request. They do not keep Node from exiting. */
+const KEPT_MS = 5000;
+
+const transports = new Map<string, Promise<{ client: Client; agent: object }>>();
 
 const found = (globalThis as { process?: Process }).process;
 
@@ -79,25 +111,73 @@ export function pinnedTo(address: string | undefined): object {
   return address ? { lookup, autoSelectFamily: false } : {};
 }
 
-/** As `fetch`, which can be given neither a CA nor an address. */
-export async function fetchWith(
-  url: string,
-  { body, headers, ...request }: Fetch,
-  pems: Pems | undefined,
-  address: string | undefined,
-): Promise<Response> {
-  const { protocol, host } = new URL(url);
-  const client = await builtin(protocol === 'https:' ? 'https' : 'http');
+/** A response whose body is read as it comes. Node's `fetch` takes neither a CA nor an address. */
+export async function stream(url: string, request: Fetch, route: Route): Promise<Response> {
+  if (!nodeProcess) {
+    const ending = new AbortController();
+    onAbort([request.signal], () => ending.abort());
+    return fetch(url, { ...request, signal: ending.signal });
+  }
   const { Readable } = await builtin('stream');
-  // The certificate is checked against the header `Host`.
-  const route = { headers: { ...headers, Host: host }, ...(address && { hostname: address }) };
-  const incoming = await new Promise<Incoming>((resolve, reject) => {
-    const outgoing = client.request(url, { ...request, ...pems, ...route });
-    outgoing.on('response', resolve);
+  return open(url, request, route, (incoming) => {
+    const { statusCode: status, headers } = incoming;
+    return new Response(Readable.toWeb(incoming), { status, headers });
+  });
+}
+
+/** A whole response. In Node, `fetch` would take five times the processor time. */
+export async function exchange(url: string, request: Fetch, route: Route): Promise<Answer> {
+  if (!nodeProcess) {
+    const response = await stream(url, request, route);
+    const header = (name: string) => response.headers.get(name);
+    return { status: response.status, text: await response.text(), header };
+  }
+  const read = (incoming: Incoming) =>
+    new Promise<Answer>((resolve, reject) => {
+      let text = '';
+      const header = (name: string) => incoming.headers[name.toLowerCase()];
+      incoming.setEncoding('utf8');
+      incoming.on('data', (part: string) => (text += part));
+      incoming.on('end', () => resolve({ status: incoming.statusCode, text, header }));
+      incoming.on('error', (cause) => reject(new Error('the response is cut off', { cause })));
+    });
+  return open(url, request, route, read);
+}
+
+async function open<T>(
+  url: string,
+  { method, headers, body, signal }: Fetch,
+  { pems, address }: Route,
+  read: (incoming: Incoming) => T | Promise<T>,
+): Promise<T> {
+  const { protocol, host, hostname, port, pathname, search } = new URL(url);
+  const { client, agent } = await transportFor(protocol === 'https:' ? 'https' : 'http');
+  return new Promise((resolve, reject) => {
+    const outgoing = client.request({
+      ...pems,
+      agent,
+      method,
+      hostname: address ?? hostname.replace(/^\[|]$/g, ''),
+      port,
+      path: pathname + search,
+      // The certificate is checked against this header.
+      headers: { ...headers, Host: host },
+    });
+    outgoing.on('response', (incoming: Incoming) => resolve(read(incoming)));
     outgoing.on('error', (cause) => reject(new Error('the request has failed', { cause })));
+    outgoing.on(
+      'close',
+      onAbort([signal], () => outgoing.destroy()),
+    );
     outgoing.end(body);
   });
-  // A `Response` with the status 204 takes no stream, whose end frees the connection.
-  const status = incoming.statusCode === 204 ? 200 : incoming.statusCode;
-  return new Response(Readable.toWeb(incoming), { status, headers: incoming.headers });
+}
+
+function transportFor(name: 'http' | 'https'): Promise<{ client: Client; agent: object }> {
+  const withAgent = (client: Client) => ({
+    client,
+    agent: new client.Agent({ keepAlive: true, timeout: KEPT_MS }),
+  });
+  if (!transports.has(name)) transports.set(name, builtin(name).then(withAgent));
+  return transports.get(name)!;
 }

@@ -2,15 +2,18 @@
 
 import { Objects, type ObjectsOptions } from '../objects/objects.js';
 import { checkOptions, pause, utf8 } from '../util.js';
+import { isRead } from './commands.js';
 import { Credentials, type LoginFiles } from './credentials.js';
 import { Election } from './election.js';
 import { WarlockError, type Problem } from './error.js';
 import { LockEvents } from './events.js';
 import { Feed, type FeedOptions } from './feed.js';
 import { Http, type Login } from './http.js';
+import { Ledgers } from './ledger.js';
 import { Lock, type Locker, type LockOptions } from './lock.js';
 import { Nodes } from './nodes.js';
-import { Once } from './once.js';
+import { Pipeline } from './pipeline.js';
+import { Section } from './section.js';
 import { checkTime, Session, Sessions, type SessionOptions } from './session.js';
 import { decode, encode, type Reply, type Word } from './words.js';
 
@@ -65,14 +68,17 @@ export function connect(
  * Every write is executed once, however often a failure makes the client repeat it. Writes use
  * sessions for that, so the user needs the session commands of `@lock`.
  *
- * Calls that are not awaited one after the other may be executed in any order. A call has at most 8
- * MiB of JSON, in which bytes take a third more.
+ * Commands on data are executed in the order of their calls, also if those are not awaited. Calls
+ * that are made together share one request and one round of the log. A call has at most 8 MiB of
+ * JSON, in which bytes take a third more.
  */
 export class Warlock {
   /** Shared sets and counters. */
   readonly objects: Objects;
-  /** @internal */
-  readonly once: Once;
+  /** @internal For writes that are repeated without a time limit. */
+  readonly patient: Pipeline;
+  readonly #calls: Pipeline;
+  readonly #sessions: Sessions;
   readonly #locker: Locker;
   #prefix = '';
 
@@ -83,12 +89,12 @@ export class Warlock {
     private readonly place: string | undefined,
     options: Options,
   ) {
-    this.once = new Once(http);
-    this.#locker = {
-      sessions: new Sessions(http),
-      events: new LockEvents(http, () => this.#prefix),
-      executor: this,
-    };
+    this.patient = new Pipeline(http, Infinity);
+    this.#calls = new Pipeline(http);
+    this.#sessions = new Sessions(http);
+    const events = new LockEvents(http, () => this.#prefix);
+    const requests = new Pipeline(http, http.timeoutMs, false);
+    this.#locker = { ledgers: new Ledgers(this.#sessions, events, requests), calls: this.#calls };
     this.objects = new Objects(http, place, options);
   }
 
@@ -159,6 +165,7 @@ export class Warlock {
   /** Every key with the prefix that exists throughout, in no order. */
   async *keys(prefix = ''): AsyncGenerator<string | Uint8Array> {
     const query = new URLSearchParams({ prefix });
+    await this.#calls.drained();
     for (;;) {
       const page = await this.http.send({
         method: 'GET',
@@ -173,7 +180,8 @@ export class Warlock {
 
   /** Executes any command on data exactly once. A blocking command does not wait. */
   async command(...words: Word[]): Promise<Reply> {
-    return decode((await this.once.send(encode(words.flat())))['result']);
+    const command = encode(words.flat());
+    return decode((await this.#calls.send(command, isRead(command) ? 'read' : 'write'))['result']);
   }
 
   /** Executes commands as one step, exactly once. It throws if one fails, but the others run. */
@@ -181,11 +189,16 @@ export class Warlock {
     if (!Array.isArray(commands) || !commands.every(Array.isArray)) {
       throw new TypeError("transaction() takes a list of commands, such as [['INCR', 'a']]");
     }
-    return decode((await this.once.send(commands.map(encode)))['results']) as Reply[];
+    return decode((await this.#calls.send(commands.map(encode), 'write'))['results']) as Reply[];
   }
 
-  /** Sends a command that changes nothing. It is faster than `command`, but may be sent twice. */
+  /**
+   * Sends a command that changes nothing, and so may be sent twice. Later calls do not wait for one
+   * that blocks or is not about data.
+   */
   async read(...words: Word[]): Promise<Reply> {
+    if (isRead(words.flat())) return this.command(...words);
+    await this.#calls.drained();
     const request = { method: 'POST', path: '/v1/command', isHarmless: true };
     const { result, error } = await this.http.send({ ...request, body: encode(words.flat()) });
     if (error) throw WarlockError.of(error as Problem, 'executed');
@@ -195,14 +208,16 @@ export class Warlock {
   /** Opens a session, which renews itself until it is closed or lost. */
   async session(options: SessionOptions = {}): Promise<Session> {
     checkOptions('session', options, 'ttl name');
-    return this.#locker.sessions.open(options);
+    return this.#sessions.open(options);
   }
 
   /**
    * Waits for a lock, without a limit unless the options have one.
    *
    * A waiter keeps its queue position when its node fails. It learns of its grant over a WebSocket.
-   * Without one, or without the right to the channels `__session__:*`, it polls every 2 to 250 ms.
+   * Without one, or without the right to the channels `__session__:*`, the client polls for all its
+   * waiters every 2 to 250 ms. Locks with the same `ttl` share a session, unless they have
+   * `maxHold`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     checkOptions('lock', options, 'wait ttl shared permits also maxHold signal');
@@ -215,22 +230,40 @@ export class Warlock {
     return new Election(this.#locker, name);
   }
 
+  /**
+   * Runs `work` under a lock, and then commits the writes that it has collected together with the
+   * release. If `work` throws or the lock is `lost`, nothing is written. The `outcome` of any other
+   * error tells what became of the writes.
+   */
+  section<T>(name: string, work: (section: Section) => Promise<T> | T, options?: LockOptions) {
+    return this.#hold('section', name, work, options, async (lock) => {
+      const section = new Section(lock, (...words) => this.read(...words));
+      const result = finished(await work(section));
+      await section.commit();
+      return result;
+    });
+  }
+
   /** Runs `work` under a lock. Fails with `lost` if the lock was lost meanwhile. */
-  async withLock<T>(name: string, work: (lock: Lock) => Promise<T> | T, options?: LockOptions) {
-    if (typeof work !== 'function') throw new TypeError('call withLock(name, function, options)');
+  withLock<T>(name: string, work: (lock: Lock) => Promise<T> | T, options?: LockOptions) {
+    return this.#hold('withLock', name, work, options, async (lock) => {
+      const result = finished(await work(lock));
+      // The work was done under the lock, so a failed release must not make it look undone.
+      if (await lock.finish().catch(() => true)) return result;
+      throw new WarlockError('lost', `${name} was lost: ${lock.loss}`, 'executed');
+    });
+  }
+
+  async #hold<T>(
+    call: string,
+    name: string,
+    work: unknown,
+    options: LockOptions | undefined,
+    run: (lock: Lock) => Promise<T>,
+  ): Promise<T> {
+    if (typeof work !== 'function') throw new TypeError(`call ${call}(name, function, options)`);
     const lock = await this.lock(name, options);
-    try {
-      const result = await work(lock);
-      if (/Generator]$/.test(Object.prototype.toString.call(result))) {
-        throw new TypeError('a generator would run after the release: take the lock inside of it');
-      }
-      if (await lock.verify()) return result;
-      const cause = lock.isHeld ? '' : `: ${(lock.signal.reason as WarlockError).detail}`;
-      throw new WarlockError('lost', `${name} was lost${cause}`, 'executed');
-    } finally {
-      // If this fails, the lock expires.
-      await lock.release().catch(() => undefined);
-    }
+    return run(lock).finally(() => lock.release().catch(() => undefined));
   }
 
   /**
@@ -255,7 +288,8 @@ export class Warlock {
   }
 
   async #end(): Promise<void> {
-    const closed = Promise.all([this.#locker.sessions.close(), this.once.close(CLOSE_MS)]);
+    const lanes = [this.#calls, this.patient].map((it) => it.close(CLOSE_MS));
+    const closed = Promise.all([this.#sessions.close(), ...lanes]);
     // Long enough to leave a node that hangs.
     const limitMs = CLOSE_MS + Math.min(2 * this.http.hedgeMs, this.http.timeoutMs);
     await Promise.race([closed, pause(limitMs, this.http.closing.signal)]);
@@ -301,4 +335,9 @@ export class Warlock {
       return undefined;
     }
   }
+}
+
+function finished<T>(result: T): T {
+  if (!/Generator]$/.test(Object.prototype.toString.call(result))) return result;
+  throw new TypeError('a generator would run after the release: take the lock inside of it');
 }

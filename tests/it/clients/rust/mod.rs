@@ -3,15 +3,18 @@
 mod admin;
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use warlock_client::{
-    Change, ChangeKind, Client, Command, Credentials, Event, Options, Position, Reset, State,
-    Watcher,
+    Change, ChangeKind, Client, Command, Credentials, Error, Event, Options, Position, Reset,
+    Section, State, Value, Watcher,
 };
+use warlock_node::client::command_table;
+use warlock_store::{Class, CommandSpec, Flag};
 use warlock_tests::{Cluster, PATIENCE, Secured};
 
 fn run<T>(test: impl Future<Output = T>) -> T {
@@ -140,8 +143,50 @@ fn exactly_once_calls_outlast_their_session_and_work_under_a_lock() {
         assert_eq!(guard.query_once(&count).await, next());
         client.force("job", "a test").await.unwrap();
         for lost in [guard.query_once::<u64>(&count).await, guard.release_after(&count).await] {
-            assert!(matches!(lost, Err(warlock_client::Error::Lost(_))), "{lost:?}");
+            assert!(matches!(lost, Err(Error::Lost(_))), "{lost:?}");
         }
         assert_eq!(client.query_once(&count).await, next());
     });
+}
+
+#[test]
+fn a_section_commits_its_writes_with_the_release_or_not_at_all() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let client = Client::new(options(&cluster, 1));
+    run(async {
+        let lock = client.session(PATIENCE).await.unwrap().lock("job");
+        let section = async |lines: &[&str], is_forced| {
+            let body = async |section: &mut Section| {
+                for line in lines.iter().map(|it| command(it)) {
+                    match line.is_read() {
+                        true => drop(section.read::<Value>(&line).await?),
+                        false => section.write(line),
+                    }
+                }
+                if is_forced { client.force("job", "a test").await.map(drop) } else { Ok(()) }
+            };
+            lock.wait().await.unwrap().section(body).await
+        };
+        assert_eq!(section(&["GET n", "INCR n", "HSET a f v", "HGET b f"], false).await, Ok(()));
+        assert!(matches!(section(&["INCR n", "MGET a n"], false).await, Err(Error::Usage(_))));
+        assert!(matches!(section(&["INCR n"], true).await, Err(Error::Lost(_))));
+        assert!(matches!(section(&["INCR n", "SET"], false).await, Err(Error::Refused(_))));
+        assert!(matches!(section(&["INCR a", "INCR n"], false).await, Err(Error::Server(_))));
+        assert_eq!(client.query(&command("GET n")).await, Ok(2_u64));
+    });
+}
+
+#[test]
+fn the_client_knows_which_commands_only_read() {
+    let only_reads = |it: &CommandSpec| it.class == Class::Read || it.has_flag(Flag::ReadOnly);
+    let differing = command_table().iter().filter(|spec| {
+        let is_read = match spec.subcommands {
+            [] => only_reads(spec),
+            all => all.iter().all(only_reads),
+        };
+        let is_internal = ["etcd.", "shared."].iter().any(|it| spec.name.starts_with(it));
+        Command::new(spec.name).is_read() != (is_read && !is_internal)
+    });
+    let differing = BTreeSet::from_iter(differing.map(|it| it.name));
+    assert_eq!(differing, BTreeSet::from(["lolwut", "pubsub", "time"]), "these are not about data");
 }

@@ -183,10 +183,7 @@ class Cluster:
                     raise ConnectionError(hello.text)
                 self.members.admit(connection.node, pairs(hello))
             attempts.unknown += 1
-            replies = await connection.exchange(commands[0])
-            # Behind a MULTI that is refused, the commands would be executed one by one.
-            if len(commands) > 1 and not is_error(replies[0]):
-                replies = await connection.exchange(*commands[1:])
+            replies = await connection.exchange(*commands)
             # The first error in a transaction is the cause of the others.
             reply = next(filter(is_error, replies), replies[-1])
             if is_error(reply, "UNKNOWN ") and not is_error(reply, FINAL_UNKNOWN):

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 import redis
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
+from .commands import READS
 from .connection import ErrorReply
 
 
@@ -14,6 +15,10 @@ class Call(NamedTuple):
     name: str
     words: list[bytes]
     options: dict[str, Any]
+
+    @property
+    def is_read(self) -> bool:
+        return self.words[0].lower() in READS
 
 
 class Codec:

@@ -31,14 +31,18 @@ class BaseGuarded:
             client = self._contender.client
             reply = await client.cluster.query(client.runtime, *call.words)
         else:
-            reply = await self._send(self._guard(call))
+            reply = await self._send(self._guard(call), is_read=call.is_read)
         return self._results([call], [reply], raise_on_error=True)[0]
 
-    async def _send(self, *commands: Command) -> Any:
+    async def _send(self, *commands: Command, is_read: bool) -> Any:
         contender = self._contender
+        session, runtime = contender.session, contender.client.runtime
         contender.check()
         try:
-            return await contender.session.lanes.call(contender.client.runtime, *commands)
+            if not is_read:
+                return await session.lanes.call(runtime, *commands)
+            await session.lanes.settle(runtime)
+            return (await session.cluster.call(runtime, *commands)).reply
         except Unavailable:
             contender.check()
             raise
@@ -77,7 +81,10 @@ class BasePipeline(BaseGuarded):
         """Does nothing, because every pipeline is a transaction."""
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
-        call = self._codec.call(args, options)
+        self._collect(self._codec.call(args, options))
+        return self
+
+    def _collect(self, call: Call) -> None:
         # A script that the cluster lacks would fail after the commands before it have run. So its
         # source is sent, which a registered script gives to `script_load` upon this error.
         if call.name in ("EVALSHA", "EVALSHA_RO"):
@@ -85,7 +92,6 @@ class BasePipeline(BaseGuarded):
                 raise NoScriptError("a pipeline needs the source: use register_script or eval")
             call.words[:2] = call.name.replace("SHA", "").encode(), source
         self._calls.append(call)
-        return self
 
     def _note_script(self, script: Any) -> str:
         source = self._codec.encode(script)
@@ -100,5 +106,6 @@ class BasePipeline(BaseGuarded):
         if release:
             replies = await self._contender.release_after([*map(self._guard, calls)])
         else:
-            replies = checked(await self._send(["MULTI"], *map(self._guard, calls), ["EXEC"]))
+            commands = ["MULTI"], *map(self._guard, calls), ["EXEC"]
+            replies = checked(await self._send(*commands, is_read=all(it.is_read for it in calls)))
         return self._results(calls, replies, raise_on_error)

@@ -14,7 +14,7 @@ from .connection import DENIALS, Command, checked, is_error
 from .runtime import Runtime, now
 
 # For how long a lane takes new calls. The rest of its TTL is for their repeats.
-LANE_SECONDS = 30
+LANE_SECONDS = 120
 # These leave the serial unused, so they say nothing about an earlier attempt.
 REFUSALS = (*DENIALS, "EXECABORT", "MISMATCH", "NOSCRIPT", "OOM", "SERIAL")
 
@@ -43,6 +43,10 @@ class Lanes:
             raise OutcomeUnknown(f"the command may have been executed: {reply.text}")
         return reply
 
+    async def settle(self, runtime: Runtime) -> None:
+        """After this, no call that has failed can take effect any more."""
+        checked(await self._close_spent(runtime))
+
     async def close(self, runtime: Runtime) -> None:
         with suppress(IndexError):
             while True:
@@ -67,14 +71,18 @@ class Lanes:
     async def _take(self, runtime: Runtime) -> Lane:
         with suppress(IndexError):
             while (lane := self._idle.pop()).usable_until < now():
-                self._spent.add(lane)
+                pass  # It ends with its TTL.
             return lane
         ttl_ms = round((LANE_SECONDS + 2 * self._cluster.timeout) * 1000)
         command = ("SESSION.OPEN", ttl_ms, "NAME", f"once:{self._cluster.name}")
         reply, sent, _ = await self._cluster.call(runtime, command)
         return Lane(checked(reply), 1, sent + LANE_SECONDS)
 
-    async def _close_spent(self, runtime: Runtime) -> None:
+    async def _close_spent(self, runtime: Runtime) -> Any:
+        """Returns the cluster's refusal, if there is one."""
         for lane in self._spent.copy():
-            await self._cluster.call(runtime, ("SESSION.CLOSE", lane.session))
+            reply, _, _ = await self._cluster.call(runtime, ("SESSION.CLOSE", lane.session))
+            if is_error(reply) and not is_error(reply, "NOSESSION"):
+                return reply
             self._spent.discard(lane)
+        return None

@@ -28,7 +28,7 @@ TRUSTED_SHARE = 0.9
 # Seconds between two comparisons with the cluster: with lock events, and without.
 AUDIT_EVERY, POLL_EVERY = 2.0, 0.1
 # Seconds after which a session that holds nothing ends, and its threads with it.
-IDLE_MAX = 2.0
+IDLE_MAX = 60.0
 IDLE = "the session held nothing"
 ENDED = "the session has expired or was closed"
 
