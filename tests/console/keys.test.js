@@ -112,7 +112,7 @@ for (const backend of ['memory', 'redis']) {
       ['Delete', 'SADD c a b', 'SREM c a', 'SADD c x'],
       ['Delete', 'ZADD c 1 a', 'ZADD c 2 a'],
       ['Delete', 'XADD c 1-1 f v', 'XADD c MAXLEN 1 2-1 f v'],
-      ['Delete', 'XADD c 1-1 f v', 'XGROUP CREATE c readers 0'],
+      ...(backend === 'redis' ? [] : [['Delete', 'XADD c 1-1 f v', 'XGROUP CREATE c readers 0']]),
       ['Delete', 'SETRANGE c 40000000 x', 'SETRANGE c 5 y'],
       ['Delete', 'SETRANGE c 3000000 x', 'SETRANGE c 2000000 y'],
       ['Expire', 'SET c A PX 600000', 'SET c B PX 600000'],

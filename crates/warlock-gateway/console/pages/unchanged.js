@@ -13,7 +13,7 @@ export const DEADLINE_JITTER_MS = 50;
 
 // ARGV has the expected hash and deadline, the number of reads, and then the reads and the writes.
 // Each is its number of words and these words, without the key. At most one read is of a deadline.
-// Not every backend knows deadlines of fields.
+// The backend `redis` shows a script neither the deadlines of fields nor the groups of a stream.
 const IF_UNCHANGED = `
 local at, hash, deadline = 4, '', 0
 local function call()
@@ -22,12 +22,13 @@ local function call()
   local words = {unpack(ARGV, first, at - 1)}
   table.insert(words, words[1] == 'XINFO' and 3 or 2, KEYS[1])
   local reply = redis.pcall(unpack(words))
-  return reply, type(reply) == 'table' and reply.err and ARGV[first] ~= 'HPEXPIRETIME'
+  local is_optional = words[1] == 'HPEXPIRETIME' or words[1] == 'XINFO'
+  return reply, type(reply) == 'table' and reply.err and not is_optional
 end
 for _ = 1, tonumber(ARGV[3]) do
   local is_date = ARGV[at + 1]:find('EXPIRETIME$')
   local reply, failed = call()
-  if failed and not (reply.err:find('^WRONGTYPE') or reply.err:find('no such key')) then return reply end
+  if failed and not reply.err:find('^WRONGTYPE') then return reply end
   if is_date then
     deadline = type(reply) == 'table' and (reply[1] or -1) or reply
     reply = math.min(deadline, 0)
