@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use warlock_paxos::limits::PVALUE_OVERHEAD_BYTES;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ballot, Batch, Change, FeatureVersion, Heartbeat, Incarnation,
-    Instant, LogTime, Membership, Message, NodeId, Origin, Output, P1a, P2a, Proposal, Record,
-    Release, Slot, SlotRange, Stamp, Tell, Timing, View,
+    Acceptor, AcceptorState, Ballot, Batch, Change, FeatureVersion, Heartbeat, Incarnation, Input,
+    Instant, LogTime, Membership, Message, NodeId, Origin, Output, P1a, P2a, Poll, Proposal,
+    Record, Release, Slot, SlotRange, Stamp, Tell, Timing, View,
 };
 
 use crate::support::node;
@@ -23,7 +23,11 @@ fn with_unknown(unknown: Vec<SlotRange>) -> Acceptor {
 }
 
 fn restarted_with(ballot: Ballot, membership: Membership, unknown: Vec<SlotRange>) -> Acceptor {
-    let state = AcceptorState {
+    Acceptor::new(node(1), membership, Timing::DEFAULT, state_with(ballot, unknown), NOW)
+}
+
+const fn state_with(ballot: Ballot, unknown: Vec<SlotRange>) -> AcceptorState {
+    AcceptorState {
         ballot,
         pvalues: Vec::new(),
         decided: Slot::FIRST,
@@ -33,8 +37,7 @@ fn restarted_with(ballot: Ballot, membership: Membership, unknown: Vec<SlotRange
         incarnation: Incarnation::new(1),
         reconfiguration: None,
         state_lost: false,
-    };
-    Acceptor::new(node(1), membership, Timing::DEFAULT, state, NOW)
+    }
 }
 
 fn ballot(round: u64, number: u16) -> Ballot {
@@ -69,6 +72,18 @@ fn grants(acceptor: &mut Acceptor, now: Instant, from: NodeId, ballot: Ballot) -
     let [Output::Send { to, message: Message::Ack(ack) }] = &out[..] else { panic!("{out:?}") };
     assert_eq!(*to, from);
     ack.granted
+}
+
+#[test]
+fn an_acceptor_that_has_lost_its_state_confirms_no_read() {
+    for state_lost in [false, true] {
+        let membership = Membership::new(View::new(1), (1..=3).map(node));
+        let state = AcceptorState { state_lost, ..state_with(Ballot::ZERO, Vec::new()) };
+        let mut acceptor = Acceptor::new(node(1), membership, Timing::DEFAULT, state, NOW);
+        let (message, mut out) = (Message::Poll(Poll { id: 1 }), Vec::new());
+        acceptor.handle(NOW, Input::Peer { from: node(2), message }, &mut out);
+        assert_eq!(out.is_empty(), state_lost, "{out:?}");
+    }
 }
 
 #[test]
