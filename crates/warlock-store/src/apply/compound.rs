@@ -41,8 +41,9 @@ pub struct CompoundReader {
 /// A request of several commands.
 #[derive(Clone, Copy, Debug)]
 pub enum Compound<'a> {
-    /// A [checked](Reader::check) request of a command that [runs others](CommandSpec::runs_others).
-    /// The caller decides whether the user may run that command (A2).
+    /// A [checked](Reader::check) request of a command that [runs
+    /// others](CommandSpec::runs_others). The caller decides whether the user may run that command
+    /// (A2).
     Command(&'a CommandSpec, Request<'a>),
     /// What `EXEC` would send to the log.
     Transaction(&'a Transaction),
