@@ -157,7 +157,8 @@ impl Run {
     }
 
     /// Whether no outage of the cluster lies between the two runs.
-    pub(crate) const fn is_continuous_with(self, other: Self) -> bool {
+    #[must_use]
+    pub const fn is_continuous_with(self, other: Self) -> bool {
         (self.part ^ other.part) & Self::OUTAGES == 0
     }
 

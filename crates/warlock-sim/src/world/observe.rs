@@ -570,12 +570,15 @@ impl World {
                 // That master has decided nothing: it may have begun after the outage.
                 return None;
             }
-            if run < stopped.run() {
+            // A voter that stopped earlier may complete the majority of an unconfirmed outage.
+            let may_count = started.run().is_unconfirmed() && run.is_continuous_with(stopped.run());
+            if run < stopped.run() && !may_count {
                 return Some(ahead(stopped));
             }
             // What the clock shows now is not what it told others.
             let gained = sim_node.clock.wall_offset_max().saturating_sub(wall);
-            Some(log_ahead.saturating_add(gained.max(0)))
+            let own = log_ahead.saturating_add(gained.max(0));
+            Some(if run < stopped.run() { own.max(ahead(stopped)) } else { own })
         });
         // An unconfirmed outage may rest on any majority of the clocks.
         let membership = process.node.leader.membership();
