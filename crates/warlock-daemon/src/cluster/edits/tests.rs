@@ -226,7 +226,7 @@ fn writing_the_default_is_an_edit() {
 fn a_record_is_read_back_and_has_no_password() {
     let directory = tempfile::tempdir().unwrap();
     assert_eq!(Record::load(directory.path()), Record::New);
-    std::fs::write(directory.path().join(warlock_wal::MEMBERSHIP_FILE), "").unwrap();
+    fs::write(directory.path().join(warlock_wal::MEMBERSHIP_FILE), "").unwrap();
     assert_eq!(Record::load(directory.path()), Record::Unknown);
     for record in [Record::New, Record::of(&users("user a on >horse-battery"), 7)] {
         record.store(directory.path()).unwrap();
