@@ -38,7 +38,8 @@ fn a_running_server_gets_all_data_and_loses_none_of_its_own() {
         done(node, &["export", &url, "--overwrite"]);
         assert_eq!(redis.client.text(&["FCALL", "put", "1", "new"]), "1");
         redis.run("CONFIG SET maxmemory 1");
-        assert!(refused(node, &["export", &url, "--overwrite"]).contains("OOM"));
+        let full = operate(node, &["export", &url, "--overwrite"]);
+        assert!(full.status.code() == Some(4) && format!("{full:?}").contains("OOM"), "{full:?}");
         redis.run(&format!("REPLICAOF {} 1", redis.address.ip()));
         assert!(refused(node, &["export", &url]).contains("is not a master"));
     }
