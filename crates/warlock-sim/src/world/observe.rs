@@ -565,7 +565,7 @@ impl World {
         let noted = |sim_node: &SimNode| sim_node.clock_record.errors(sim_node.incarnation);
         let measured = voters.filter_map(|node| {
             let sim_node = &self.nodes[Self::index_of(*node)];
-            let ClockErrors { run, wall, log: log_ahead, .. } = noted(sim_node)?;
+            let errors @ ClockErrors { run, .. } = noted(sim_node)?;
             if run.master > stopped.run().master {
                 // That master has decided nothing: it may have begun after the outage.
                 return None;
@@ -576,9 +576,16 @@ impl World {
                 return Some(ahead(stopped));
             }
             // What the clock shows now is not what it told others.
-            let gained = sim_node.clock.wall_offset_max().saturating_sub(wall);
-            let own = log_ahead.saturating_add(gained.max(0));
-            Some(if run < stopped.run() { own.max(ahead(stopped)) } else { own })
+            let measure = |it: ClockErrors| {
+                let gained = sim_node.clock.wall_offset_max().saturating_sub(it.wall);
+                it.log.saturating_add(gained.max(0))
+            };
+            if run >= stopped.run() {
+                return Some(measure(errors));
+            }
+            // For a voter that stopped earlier, the outage began with the last note that it wrote.
+            let found = sim_node.clock_record.found(sim_node.incarnation).map(measure);
+            Some(measure(errors).max(ahead(stopped)).max(found.unwrap_or(i64::MIN)))
         });
         // An unconfirmed outage may rest on any majority of the clocks.
         let membership = process.node.leader.membership();

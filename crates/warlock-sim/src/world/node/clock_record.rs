@@ -25,12 +25,19 @@ pub(in super::super) struct ClockRecord {
     /// In which start, and since when, the disk has lacked the reading although there was a master
     /// that could notice.
     unwritten_since: Option<(u32, u64)>,
+    /// The errors of the note on disk, and of the one that the running process found there.
+    written: Option<ClockErrors>,
+    found: Option<ClockErrors>,
 }
 
 impl ClockRecord {
+    pub(in super::super) const fn note_start(&mut self) {
+        self.found = self.written;
+    }
+
     /// The disk has the newest reading.
     pub(in super::super) const fn note_written(&mut self, errors: Option<ClockErrors>) {
-        *self = Self { errors, unwritten_since: None };
+        (self.errors, self.written, self.unwritten_since) = (errors, errors, None);
     }
 
     /// The disk lacks the newest reading. The `errors` count again after [`WRITTEN_WITHIN`]: by
@@ -55,5 +62,10 @@ impl ClockRecord {
     /// The last errors that count, if they were measured on this data directory.
     pub(in super::super) fn errors(&self, incarnation: Incarnation) -> Option<ClockErrors> {
         self.errors.filter(|errors| errors.incarnation == incarnation)
+    }
+
+    /// The errors of the note with which the node has started.
+    pub(in super::super) fn found(&self, incarnation: Incarnation) -> Option<ClockErrors> {
+        self.found.filter(|errors| errors.incarnation == incarnation)
     }
 }

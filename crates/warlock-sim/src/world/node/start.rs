@@ -73,6 +73,7 @@ impl World {
         match recovered {
             Ok(recovery) => {
                 node.start += 1;
+                node.clock_record.note_start();
                 node.scheduler.resume(time);
                 self.run_process(index, recovery);
             }
