@@ -98,7 +98,7 @@ pub(super) fn create(credentials: &Credentials, file: &Path) -> Result<(), Failu
     credentials.create(file).map_err(|it| Failure::new(ErrorCode::FileNotWritable, it.to_string()))
 }
 
-/// Tries the new credentials, and waits until the members that they reach have no plain link.
+/// Tries the new credentials, and waits until the members that they reach use TLS.
 async fn await_links(
     admin: &Credentials,
     operator: &Operator,
@@ -111,11 +111,11 @@ async fn await_links(
             message: format!("the cluster is initialized, but: {}", failure.message),
             ..failure
         })?;
-        if reports.all.iter().all(|it| it.plain_peers.is_empty()) {
+        if reports.are_encrypted() {
             output.progress_end();
             return Ok(());
         }
-        operator.pause("encrypting the peer links").await?;
+        operator.pause("waiting for every node to use TLS").await?;
     }
 }
 

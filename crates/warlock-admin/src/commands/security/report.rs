@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::JoinSet;
 use warlock_client::Client;
+use warlock_errors::ErrorCode;
 
 use super::names;
 use crate::cluster::query::{describe, parse, warlock};
@@ -43,6 +44,8 @@ pub(super) struct Reports {
     pub(super) all: Vec<Report>,
     /// The others, each with the reason.
     unreached: BTreeMap<u16, String>,
+    /// One of the others does not accept TLS from clients yet.
+    lacks_tls: bool,
 }
 
 impl Report {
@@ -78,7 +81,10 @@ impl Reports {
             let (client, id) = (single_try(address, client, Some(node)), node.id);
             answers.spawn(async move { (id, Report::of(&client).await) });
         }
-        for (id, answer) in answers.join_all().await {
+        let answers = answers.join_all().await;
+        let mut failures = answers.iter().filter_map(|(_, answer)| answer.as_ref().err());
+        let lacks_tls = failures.any(|it| it.code == ErrorCode::TlsUnavailable);
+        for (id, answer) in answers {
             match answer {
                 Ok(report) if report.node == id => {
                     unreached.remove(&id);
@@ -90,7 +96,12 @@ impl Reports {
         }
         all.sort_by_key(|it| it.node);
         all.insert(0, asked);
-        Ok(Self { all, unreached })
+        Ok(Self { all, unreached, lacks_tls })
+    }
+
+    /// Whether every member that this machine reaches accepts TLS and has no plain link.
+    pub(super) fn are_encrypted(&self) -> bool {
+        !self.lacks_tls && self.all.iter().all(|it| it.plain_peers.is_empty())
     }
 
     pub(super) fn asked(&self) -> &Report {
