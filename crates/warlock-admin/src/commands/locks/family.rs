@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
-use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, getpid, kill_process, set_child_subreaper, waitid,
+};
 
 /// A process as `/proc` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +64,11 @@ pub(super) fn adopt_orphans() -> io::Result<()> {
 
 /// The descendants of `root`, parents first, without the `spared` ones and their descendants.
 pub(super) fn descendants(root: i32, spared: &[i32]) -> Vec<Process> {
+    // Reading all of `/proc` takes long beside many processes, and most programs leave none behind.
+    let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    if root == own_id() && matches!(waitid(WaitId::All, peek), Err(Errno::CHILD)) {
+        return Vec::new();
+    }
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let mut children: BTreeMap<i32, Vec<Process>> = BTreeMap::new();
