@@ -93,7 +93,7 @@ pub(super) fn run(
     }
     let Some(servers) = &mut servers else { return Ok(()) };
     let is_judged = job.judge_scans(&mut servers.sources);
-    if options.verify || options.verify_only || !is_judged {
+    if options.verify || options.verify_only || !is_judged || job.report.is_in_doubt() {
         let (sources, cluster) = (&mut servers.sources, &mut job.writer.cluster);
         job.report.verified = Some(verify::compare(sources, cluster, options, progress)?);
     }
@@ -305,11 +305,16 @@ impl Job<'_> {
             ));
             self.report.silent_nodes.push(address);
         }
-        if self.writer.unanswered > 0 {
+        self.report.unanswered = self.writer.unanswered;
+        if self.report.unanswered > 0 {
+            let next = match self.report.method {
+                Some("file") => "empty the cluster and import again",
+                _ => "both sides will be compared",
+            };
             self.warn(format!(
-                "the replies to {} commands were lost with a node: each was executed once, but \
-                 only --verify-only shows whether one was refused",
-                self.writer.unanswered
+                "the replies to {} commands were lost with a node, so a refusal may have gone \
+                 unnoticed: {next}",
+                self.report.unanswered
             ));
         }
         result.map_err(|failure| match self.writer.has_sent() {

@@ -29,6 +29,8 @@ pub(super) struct Report {
     pub(super) source_changed: bool,
     /// Nodes that hung, and may still write strings of the copy again.
     pub(super) silent_nodes: Vec<String>,
+    /// Commands that were executed once, but may have been refused: their replies were lost.
+    pub(super) unanswered: u64,
     pub(super) warnings: Vec<String>,
     pub(super) verified: Option<Comparison>,
 }
@@ -217,7 +219,7 @@ impl Report {
                 text += &format!("{} copied\n", counted(users, "user"));
             }
             text += match skipped.is_empty() {
-                true if !is_complete || self.source_changed => "",
+                true if !is_complete || self.source_changed || self.is_in_doubt() => "",
                 true if keys + writes == 0 => "the source holds no keys\n",
                 true => "nothing was skipped\n",
                 false => "skipped:\n",
@@ -243,10 +245,15 @@ impl Report {
         output.print_text(&text);
     }
 
+    /// Whether replies were lost, and no comparison has made up for them.
+    pub(super) const fn is_in_doubt(&self) -> bool {
+        self.unanswered > 0 && self.verified.is_none()
+    }
+
     pub(super) fn exit_code(&self) -> ExitCode {
         let differs = self.source_changed || self.verified.as_ref().is_some_and(|it| !it.equal);
         ExitCode::from(match () {
-            () if !self.silent_nodes.is_empty() => AdminExit::Unknown.code(),
+            () if !self.silent_nodes.is_empty() || self.is_in_doubt() => AdminExit::Unknown.code(),
             () if self.skipped.has_losses() && !self.source_changed => AdminExit::LeftOut.code(),
             () if differs => AdminExit::ImportDiffers.code(),
             () => 0,
