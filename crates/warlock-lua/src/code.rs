@@ -71,6 +71,7 @@ impl Chunk {
 #[derive(Default, Debug)]
 pub(crate) struct Prototype {
     pub(crate) code: Vec<Op>,
+    pub(crate) shortcuts: Vec<Shortcut>,
     /// Of each instruction.
     pub(crate) lines: Vec<u32>,
     /// Which instruction has which operand from a variable, in the order of the instructions.
@@ -85,13 +86,15 @@ impl Prototype {
     /// Frees the spare capacity that compiling has left.
     pub(crate) fn shrink(&mut self) {
         self.code.shrink_to_fit();
+        self.shortcuts.shrink_to_fit();
         self.lines.shrink_to_fit();
         self.names.shrink_to_fit();
     }
 
     fn footprint(&self) -> usize {
         let names: usize = self.names.iter().map(|(.., name)| BLOCK + name.text.len()).sum();
-        names + block(&self.code) + block(&self.lines) + block(&self.names) + block(&self.captures)
+        let code = block(&self.code) + block(&self.shortcuts);
+        names + code + block(&self.lines) + block(&self.names) + block(&self.captures)
     }
 }
 
@@ -174,6 +177,38 @@ pub(crate) enum Op {
     TailCall(usize),
     /// Returns all from this slot on.
     Return(usize),
+    /// One of the shortcuts of the function.
+    Shortcut(usize),
+    /// `Truncate` before the jump back to the `Count` at this instruction. It may do all three.
+    Repeat(usize, usize),
+}
+
+/// Does the work of several instructions at once if both operands are numbers, for the same fuel.
+#[derive(Debug)]
+pub(crate) struct Shortcut {
+    pub(crate) operands: [Operand; 2],
+    /// How many of them leave the stack.
+    pub(crate) taken: usize,
+    pub(crate) outcome: Outcome,
+    /// The number of instructions, and the first one.
+    pub(crate) length: usize,
+    pub(crate) replaced: Op,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Operand {
+    Local(usize),
+    Number(f64),
+    /// So far from the end of the stack.
+    Stack(usize),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Outcome {
+    Push(Arithmetic),
+    /// Into the local variable in this slot.
+    Set(Arithmetic, usize),
+    JumpUnless(Comparison, usize),
 }
 
 /// When to jump.

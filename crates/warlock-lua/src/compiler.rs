@@ -1,6 +1,7 @@
 //! Makes code of a source in one pass: blocks, statements and variables.
 
 mod expressions;
+mod shortcuts;
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -25,6 +26,7 @@ pub fn compile(name: &str, source: &[u8]) -> Result<Chunk, String> {
     compiler.script().map_err(|SyntaxError(text)| format!("{name}:{text}"))?;
     let Compiler { function, mut prototypes, strings, .. } = compiler;
     prototypes.push(function.prototype);
+    prototypes.iter_mut().for_each(shortcuts::add);
     prototypes.iter_mut().for_each(Prototype::shrink);
     let hints = strings.iter().map(|_| Hint::default()).collect();
     Ok(Chunk { name: name.to_owned(), prototypes, strings, hints })

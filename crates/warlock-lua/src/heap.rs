@@ -64,6 +64,16 @@ impl Heap {
         if self.strings.fuel.get() < 0 { Err(Exhausted::Fuel) } else { Ok(()) }
     }
 
+    /// Spends the fuel only if so much is left.
+    #[inline]
+    pub(crate) fn try_spend(&self, fuel: usize) -> bool {
+        let left = self.strings.fuel.get().wrapping_sub_unsigned(fuel as u64);
+        if left >= 0 {
+            self.strings.fuel.set(left);
+        }
+        left >= 0
+    }
+
     /// Fails if the run could not afford a string of this length. Call it before building one.
     #[inline]
     pub fn expect(&self, bytes: usize) -> Result<(), Exhausted> {

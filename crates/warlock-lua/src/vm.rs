@@ -415,9 +415,11 @@ impl<'a> Vm<'a> {
                 let extra = (given - 1).saturating_sub(prototype.parameters);
                 let extra = if prototype.has_varargs { extra } else { 0 };
                 self.heap.spend(prototype.parameters)?;
-                self.thread.stack.resize(start + 1 + prototype.parameters + extra, Value::Nil);
-                self.thread.stack[start + 1..].rotate_right(extra);
-                self.thread.frame.base += extra;
+                if given - 1 != prototype.parameters {
+                    self.thread.stack.resize(start + 1 + prototype.parameters + extra, Value::Nil);
+                    self.thread.stack[start + 1..].rotate_right(extra);
+                    self.thread.frame.base += extra;
+                }
             }
             Body::None => unreachable!("what is on the stack is not collected"),
         }
@@ -427,10 +429,14 @@ impl<'a> Vm<'a> {
     /// Ends the innermost call, whose results are on the stack from `first` on.
     fn finish(&mut self, first: usize) -> Result<(), Fault> {
         let Thread { stack, frame, callers } = &mut self.thread;
-        stack.drain(frame.start..first);
-        let mut moved = stack.len() - frame.start;
+        let mut moved = stack.len() - first;
+        // Most calls have one result, for which `drain` is slow.
+        (0..moved).for_each(|place| stack[frame.start + place] = stack[first + place]);
+        stack.truncate(frame.start + moved);
         if let Wanted::Exactly(count) = frame.wanted {
-            stack.resize(frame.start + count as usize, Value::Nil);
+            if moved != count as usize {
+                stack.resize(frame.start + count as usize, Value::Nil);
+            }
             moved += count as usize;
         }
         *frame = callers.pop().expect("every call has a caller");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Body, Fault, Function, Vm};
-use crate::code::{Capture, Condition, Hint, Op, Wanted};
+use crate::code::{Capture, Condition, Hint, Op, Operand, Outcome, Prototype, Shortcut, Wanted};
 use crate::value::{Id, Value};
 
 impl Vm<'_> {
@@ -17,20 +17,26 @@ impl Vm<'_> {
                 && let Body::Lua(same, prototype) = self.thread.frame.body
                 && same == number
             {
-                self.run(&chunk.prototypes[prototype].code, strings, &chunk.hints)?;
+                self.run(&chunk.prototypes[prototype], strings, &chunk.hints)?;
             }
         }
         Ok(())
     }
 
     /// Runs up to the next call or return. The strings of the chunk begin at that place.
-    fn run(&mut self, code: &[Op], strings: usize, hints: &[Hint]) -> Result<(), Fault> {
-        let base = self.thread.frame.base;
+    fn run(&mut self, function: &Prototype, strings: usize, hints: &[Hint]) -> Result<(), Fault> {
+        let (code, base) = (&function.code[..], self.thread.frame.base);
         let string = |place: usize| Value::String(Id::at(strings + place));
         loop {
             self.heap.spend(1)?;
-            let op = &code[self.thread.frame.next];
+            let mut op = &code[self.thread.frame.next];
             self.thread.frame.next += 1;
+            if let Op::Shortcut(number) = *op {
+                if self.take_shortcut(&function.shortcuts[number], base).is_some() {
+                    continue;
+                }
+                op = &function.shortcuts[number].replaced;
+            }
             match *op {
                 Op::Nil => self.push(Value::Nil),
                 Op::Boolean(boolean) => self.push(Value::boolean(boolean)),
@@ -75,7 +81,47 @@ impl Vm<'_> {
                 Op::Call(slot, wanted) => return self.begin(base + slot, wanted),
                 Op::TailCall(slot) => return self.replace_call(base + slot),
                 Op::Return(slot) => return self.finish(base + slot),
+                Op::Repeat(slot, start) => self.repeat(base + slot, start, code),
+                Op::Shortcut(_) => unreachable!("no shortcut replaces another"),
             }
+        }
+    }
+
+    /// Does nothing unless the operands are numbers, and the fuel lasts to its end.
+    #[inline]
+    fn take_shortcut(&mut self, shortcut: &Shortcut, base: usize) -> Option<()> {
+        let stack = &self.thread.stack;
+        let number = |operand: Operand| {
+            let place = match operand {
+                Operand::Number(number) => return Some(number),
+                Operand::Local(slot) => base + slot,
+                Operand::Stack(depth) => stack.len() - depth,
+            };
+            if let Value::Number(number) = stack[place] { Some(number) } else { None }
+        };
+        let (first, second) = (number(shortcut.operands[0])?, number(shortcut.operands[1])?);
+        self.heap.try_spend(shortcut.length - 1).then_some(())?;
+        self.thread.stack.truncate(stack.len() - shortcut.taken);
+        self.thread.frame.next += shortcut.length - 1;
+        match shortcut.outcome {
+            Outcome::Push(operation) => self.push(Value::Number(operation.of(first, second))),
+            Outcome::Set(operation, slot) => {
+                *self.local(base + slot) = Value::Number(operation.of(first, second));
+            }
+            Outcome::JumpUnless(comparison, _) if comparison.holds(first, second) => {}
+            Outcome::JumpUnless(_, to) => self.thread.frame.next = to,
+        }
+        Some(())
+    }
+
+    #[inline]
+    fn repeat(&mut self, place: usize, start: usize, code: &[Op]) {
+        self.thread.stack.truncate(place);
+        if let Op::Count(_, end) = code[start]
+            && self.heap.try_spend(2)
+        {
+            self.thread.frame.next = start + 1;
+            self.count(place - 3, end);
         }
     }
 

@@ -7,6 +7,36 @@ use crate::code::{Arithmetic, Comparison};
 use crate::heap::BYTES_PER_FUEL;
 use crate::value::{Id, Value};
 
+impl Arithmetic {
+    #[inline]
+    pub(super) fn of(self, first: f64, second: f64) -> f64 {
+        match self {
+            Self::Add => first + second,
+            Self::Subtract => first - second,
+            Self::Multiply => first * second,
+            Self::Divide => first / second,
+            Self::Modulo => first - (first / second).floor() * second,
+            Self::Negate => -first,
+            Self::Power => libm::pow(first, second),
+        }
+    }
+}
+
+impl Comparison {
+    #[inline]
+    #[expect(clippy::float_cmp, reason = "Lua compares exactly")]
+    pub(super) fn holds(self, first: f64, second: f64) -> bool {
+        match self {
+            Self::Equal => first == second,
+            Self::NotEqual => first != second,
+            Self::Less => first < second,
+            Self::LessOrEqual => first <= second,
+            Self::Greater => first > second,
+            Self::GreaterOrEqual => first >= second,
+        }
+    }
+}
+
 impl Vm<'_> {
     /// `object[key]`
     #[inline]
@@ -123,18 +153,12 @@ impl Vm<'_> {
         let second = self.pop();
         let first = if matches!(operation, Arithmetic::Negate) { second } else { self.pop() };
         let result = match (self.heap.number(first), self.heap.number(second)) {
-            (Some(first), Some(second)) => Value::Number(match operation {
-                Arithmetic::Add => first + second,
-                Arithmetic::Subtract => first - second,
-                Arithmetic::Multiply => first * second,
-                Arithmetic::Divide => first / second,
-                Arithmetic::Modulo => first - (first / second).floor() * second,
-                Arithmetic::Negate => -first,
-                Arithmetic::Power => {
+            (Some(first), Some(second)) => {
+                if matches!(operation, Arithmetic::Power) {
                     self.heap.spend(POWER_FUEL)?;
-                    libm::pow(first, second)
                 }
-            }),
+                Value::Number(operation.of(first, second))
+            }
             (number, _) => {
                 let event = match operation {
                     Arithmetic::Add => "__add",
