@@ -1,12 +1,12 @@
 //! Finds replies in the bytes of a connection, and looks at each byte once.
 //!
-//! `redis-protocol` decodes the single values. Its decoder of aggregates recurses without a limit,
+//! `redis-protocol` decodes most single values. Its decoder of aggregates recurses without a limit,
 //! starts again after each read, reverses maps and refuses some keys, so this module builds them.
 
 use bytes::{Buf, Bytes, BytesMut};
 use redis_protocol::resp3::decode::complete::decode_range;
 use redis_protocol::resp3::types::RangeFrame;
-use warlock_resp::Body;
+use warlock_resp::{Body, decimal};
 
 use super::reply::Reply;
 use crate::limits::REPLY_DEPTH_MAX;
@@ -182,6 +182,14 @@ fn single(head: Head, frame: &[u8]) -> Result<Reply, Malformed> {
     let text = |(start, end): (usize, usize)| String::from_utf8_lossy(&frame[start..end]).into();
     if head.body == Body::Null {
         return Ok(Reply::Null);
+    }
+    // A long reply has little else, and the library would parse their heads again.
+    match head.kind {
+        b'$' if frame.ends_with(b"\r\n") => return Ok(bulk((head.line, frame.len() - 2))),
+        b':' if let Some(number) = decimal::parse(&frame[1..head.line - 2]) => {
+            return Ok(Reply::Integer(number));
+        }
+        _ => {}
     }
     // A script may name any format, and the library knows only two.
     if head.kind == b'=' && head.body.bytes() >= "txt:\r\n".len() {
