@@ -48,5 +48,5 @@ pub const WORDING: Wording =
 pub fn router(options: Options) -> Application {
     let router = hyperties::routes().merge(objects::routes()).merge(service::routes());
     let description = include_str!("../openapi.json");
-    Application { router: router.layer(Extension(options)), description }
+    Application { router: router.layer(Extension(options)), description, is_for_apps: false }
 }

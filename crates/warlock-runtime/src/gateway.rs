@@ -28,8 +28,9 @@ use warlock_resp::RequestSpans;
 use warlock_settings::{BackendKind, Settings};
 use warlock_store::{Class, CommandSpec, Renewal};
 
-use self::announcer::Announcer;
+use self::announcer::{Announced, Announcer, Outlook};
 use self::apps::Apps;
+use self::discovery::Record;
 use self::port::{ApiThread, adopt, connect, user_of};
 use self::tables::GatewayTables;
 use crate::process::{clock, files, program};
@@ -107,10 +108,9 @@ impl GatewayServer {
             statistics: Arc::clone(&statistics),
         };
         let site = Arc::clone(&host);
-        let announcer = settings
-            .gateway
-            .announces
-            .then(|| Announcer::new(Arc::clone(&host), settings, address));
+        let announcer = settings.gateway.announces.then(|| {
+            Announcer::new(Arc::<Host>::clone(&host), settings.peer.advertise.clone(), address)
+        });
         let voters = Voters::new(voter::command, settings.gateway.rooms_max);
         let merger = Merger::new(worker, settings.gateway.drops_deleted_content);
         let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
@@ -233,6 +233,31 @@ fn host_of<'a>(client: &'a str, peer: &'a str) -> Option<&'a str> {
 fn is_own_machine(address: &str) -> bool {
     let is_own = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
     address.starts_with("localhost:") || address.parse().is_ok_and(|it: SocketAddr| is_own(it.ip()))
+}
+
+impl Announced for Host {
+    fn outlook(&self) -> Option<Outlook> {
+        let (shared, _) = self.node.get()?;
+        let (status, access) = (shared.status.lock().clone(), shared.store.access());
+        let authority = access.trust.authority.as_ref();
+        let record = Record {
+            cluster: shared.cluster.get()?.to_string(),
+            name: status.cluster.clone(),
+            authority: authority
+                .map_or_else(String::new, |it| Record::authority_of(&it.fingerprint)),
+            node: status.local,
+            claim: 0,
+        };
+        let up = status.nodes.iter().filter(|it| it.state != State::Down).map(|it| it.id).collect();
+        let apps = self.apps.by_host(&shared.store);
+        let hosts = apps.iter().filter(|(_, app)| app.is_some()).map(|(host, _)| host.clone());
+        let (members, master) = (status.nodes.len(), status.master);
+        Some(Outlook { record, members, up, master, hosts: hosts.collect() })
+    }
+
+    fn note_name(&self, host: &str) {
+        self.announced.get_or_init(|| host.to_owned());
+    }
 }
 
 impl Site for Host {

@@ -26,6 +26,8 @@ pub struct Application {
     pub router: Router<Gateway>,
     /// An OpenAPI document, whose paths and schemas join those of the gateway.
     pub description: &'static str,
+    /// Whether the pages of apps may use them too.
+    pub is_for_apps: bool,
 }
 
 type Members<'a> = BTreeMap<&'a str, &'a RawValue>;

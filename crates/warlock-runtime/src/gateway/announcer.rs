@@ -12,11 +12,7 @@ use mdns_sd::{DaemonEvent, DnsNameChange, ServiceInfo};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use warlock_bridge::listener::Stage;
-use warlock_node::Shared;
-use warlock_node::status::State;
-use warlock_settings::Settings;
 
-use super::Host;
 use super::discovery::{NODE_SERVICE, Record, Responder};
 
 const HTTP_SERVICE: &str = "_http._tcp.local.";
@@ -29,8 +25,33 @@ const LISTENING: Duration = Duration::from_millis(1500);
 /// For how many seconds resolvers may keep the address of an app.
 const APP_TTL_S: u32 = 10;
 
-pub(super) struct Announcer {
-    host: Arc<Host>,
+/// The node that is announced.
+pub trait Announced: Send + Sync {
+    /// What it knows of its cluster, once it is a member.
+    fn outlook(&self) -> Option<Outlook>;
+
+    /// Tells it the name under which mDNS has it.
+    fn note_name(&self, host: &str);
+}
+
+/// What a member knows of its cluster.
+#[derive(Debug)]
+pub struct Outlook {
+    /// Its own record, without a claim.
+    pub record: Record,
+    /// The number of members.
+    pub members: usize,
+    /// The members that are not down.
+    pub up: BTreeSet<u16>,
+    /// The master, if there is one.
+    pub master: Option<u16>,
+    /// The host names of the apps that are served.
+    pub hosts: Vec<String>,
+}
+
+/// Announces one node.
+pub struct Announcer {
+    node: Arc<dyn Announced>,
     /// The advertised peer address.
     peer: String,
     gateway: SocketAddr,
@@ -43,14 +64,14 @@ pub(super) struct Announcer {
 }
 
 impl Announcer {
-    pub(super) fn new(host: Arc<Host>, settings: &Settings, gateway: SocketAddr) -> Self {
-        let (peer, (claims, claim, record, names)) =
-            (settings.peer.advertise.clone(), Default::default());
-        Self { host, peer, gateway, claims, claim, record, names }
+    /// For a node that advertises the address `peer`.
+    pub fn new(node: Arc<dyn Announced>, peer: String, gateway: SocketAddr) -> Self {
+        let (claims, claim, record, names) = Default::default();
+        Self { node, peer, gateway, claims, claim, record, names }
     }
 
     /// Announces for as long as the gateway serves.
-    pub(super) async fn run(mut self, mut stage: watch::Receiver<Stage>) {
+    pub async fn run(mut self, mut stage: watch::Receiver<Stage>) {
         let stopped = async { stage.wait_for(|stage| *stage != Stage::Serving).await.map(drop) };
         tokio::select! {
             _ = stopped => {}
@@ -68,8 +89,7 @@ impl Announcer {
         loop {
             sleep(TICK).await;
             conflicts.try_iter().for_each(warn_of_conflict);
-            let shared = self.host.node.get().map(|(shared, _)| Arc::clone(shared));
-            let Some((shared, own)) = shared.and_then(|it| Some((Arc::clone(&it), describe(&it)?)))
+            let Some(Outlook { record: own, members, up, master, hosts }) = self.node.outlook()
             else {
                 continue;
             };
@@ -80,13 +100,10 @@ impl Announcer {
             {
                 self.claims.insert(record.node, record.claim);
             }
-            let status = shared.status.lock().clone();
-            let up = status.nodes.iter().filter(|it| it.state != State::Down).map(|it| it.id);
-            let may_claim = began.elapsed() >= LISTENING || status.nodes.len() == 1;
-            let master = status.master.filter(|_| may_claim);
-            self.claim = next_claim((own.node, self.claim), &self.claims, &up.collect(), master);
+            let master = master.filter(|_| began.elapsed() >= LISTENING || members == 1);
+            self.claim = next_claim((own.node, self.claim), &self.claims, &up, master);
             self.announce_node(&responder, Record { claim: self.claim, ..own }, peer)?;
-            self.announce_apps(&responder, &shared, peer.ip())?;
+            self.announce_apps(&responder, &hosts, peer.ip())?;
         }
     }
 
@@ -100,7 +117,8 @@ impl Announcer {
             return Ok(());
         }
         let name = format!("warlock-{}-n{}", &record.cluster[..8], record.node);
-        let host = self.host.announced.get_or_init(|| format!("{name}.local"));
+        let host = &format!("{name}.local");
+        self.node.note_name(host);
         responder.daemon.register(service(
             NODE_SERVICE,
             &name,
@@ -120,12 +138,11 @@ impl Announcer {
     fn announce_apps(
         &mut self,
         responder: &Responder,
-        shared: &Shared,
+        hosts: &[String],
         ip: IpAddr,
     ) -> mdns_sd::Result<()> {
-        let apps = self.host.apps.by_host(&shared.store);
-        let served = apps.iter().filter(|(_, app)| app.is_some() && self.claim > 0);
-        let names = served.filter_map(|(host, _)| host.strip_suffix(".local"));
+        let served = hosts.iter().filter(|_| self.claim > 0);
+        let names = served.filter_map(|host| host.strip_suffix(".local"));
         // A name that moves within the cluster was probed by its first holder (RFC 6762, 8.1).
         let is_takeover = self.names.is_empty() && self.claim > 1;
         let names: BTreeSet<_> = names.filter(|it| !it.contains('.')).map(str::to_owned).collect();
@@ -153,19 +170,6 @@ fn warn_of_conflict(event: DaemonEvent) {
              {new_name}, where it serves no app: give the app another name"
         );
     }
-}
-
-/// The record of the node, once it is a member.
-fn describe(shared: &Shared) -> Option<Record> {
-    let (status, access) = (shared.status.lock().clone(), shared.store.access());
-    let authority = access.trust.authority.as_ref().map(|it| Record::authority_of(&it.fingerprint));
-    Some(Record {
-        cluster: shared.cluster.get()?.to_string(),
-        name: status.cluster.clone(),
-        authority: authority.unwrap_or_default(),
-        node: status.local,
-        claim: 0,
-    })
 }
 
 /// The claim that a node is to have, given the one that it has and those of the others.
