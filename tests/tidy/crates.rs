@@ -81,9 +81,14 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
         "a client knows the public protocol and nothing else",
     ),
     (
-        "warlock-registry",
-        &["warlock-data", "warlock-node", "warlock-paxos", "warlock-wal"],
+        "warlock-apps",
+        &["warlock-data", "warlock-node", "warlock-wal"],
         "the gateway and its applications are RESP clients of their node",
+    ),
+    (
+        "warlock-gateway",
+        &["mdns-sd", "tokio-tungstenite", "warlock-paxos"],
+        "the systems that need them plug in from warlock-apps",
     ),
     (
         "warlock-etcd",

@@ -9,12 +9,10 @@ use super::{Findings, SourceFile, files};
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster machine output cli manual"),
+    ("apps", "routes registry local rooms yjs objects sockets process limits"),
     ("bridge", "listener auth link problem places budget limits fuzzing"),
     ("etcd", "server services watches commands seats host status limits"),
-    (
-        "gateway",
-        "server console apps routes logins sockets feeds parameters text json limits declare",
-    ),
+    ("gateway", "server console routes logins feeds parameters text json limits declare"),
     (
         "node",
         "assembly host client cluster snapshot apply health api scheduler statistics access \

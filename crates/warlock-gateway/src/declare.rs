@@ -5,6 +5,7 @@
 /// It defines `routes()`. In tests it also defines `description()`, from the `utoipa::path` that
 /// each handler must have.
 #[macro_export]
+#[expect(clippy::crate_in_macro_def, reason = "each crate compiles the generator for its tests")]
 macro_rules! routes {
     ($($path:literal $($method:ident($($handler:ident)::+)),+ $(=> $known:expr)?;)+) => {
         pub(crate) fn routes() -> axum::Router<$crate::Gateway> {
@@ -19,7 +20,7 @@ macro_rules! routes {
                 let item = route.1.paths.get($path);
                 let is_described = item.is_some_and(|it| $(it.$method.is_some())&&+);
                 assert!(is_described, "{} is described with another path or method", $path);
-                $(let route = $crate::routes::taking($known, route);)?
+                $(let route = crate::description::taking($known, route);)?
                 route
             }))+
         }

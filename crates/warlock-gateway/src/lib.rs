@@ -1,13 +1,15 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! The HTTP API of a node: keys, locks, sessions, commands, feeds, and the WebSockets of shared
-//! objects and Yjs. It also serves the console and the files of apps.
+//! The HTTP API of a node: keys, locks, sessions, commands and feeds. It also serves the console,
+//! and the routers that `warlock-apps` plugs in.
 
 #[macro_use]
 mod declare;
 
-mod apps;
 mod console;
+#[cfg(test)]
+#[path = "routes/description/generator.rs"]
+mod description;
 pub mod feeds;
 #[cfg(test)]
 #[path = "../../warlock-bridge/src/fuzzing.rs"]
@@ -15,11 +17,10 @@ mod fuzzing;
 pub mod json;
 pub mod limits;
 mod logins;
-mod parameters;
+pub mod parameters;
 pub mod routes;
 pub mod server;
-pub mod sockets;
-mod text;
+pub mod text;
 
 pub use warlock_bridge::auth::{Caller, Gateway};
 pub use warlock_bridge::budget::Budget;

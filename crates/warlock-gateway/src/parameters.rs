@@ -17,9 +17,10 @@ use crate::limits::PARAMETERS_BYTES_MAX;
 use crate::text::{self, shown};
 
 /// The largest integer that every JSON parser keeps exact.
-pub(crate) const ID_MAX: u64 = (1 << 53) - 1;
+pub const ID_MAX: u64 = (1 << 53) - 1;
 
-pub(crate) const TICKET: Parameter = Parameter {
+/// The login of a request that can send no header.
+pub const TICKET: Parameter = Parameter {
     name: "ticket",
     kind: Kind::Text,
     help: "A ticket from POST /v1/tickets, in place of Authorization",
@@ -33,19 +34,23 @@ pub(crate) const DATABASE: Parameter = Parameter {
 
 /// A parameter of a route.
 #[derive(Debug)]
-pub(crate) struct Parameter {
-    pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
-    #[cfg_attr(not(test), expect(dead_code, reason = "it only describes the route"))]
-    pub(crate) help: &'static str,
+pub struct Parameter {
+    /// Its name in a query or a body.
+    pub name: &'static str,
+    /// The values that it takes.
+    pub kind: Kind,
+    /// Its description.
+    pub help: &'static str,
 }
 
 /// What a parameter takes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// Any bytes.
     Text,
     /// A text that only the body may have, and that no error repeats.
     Credential,
+    /// True or false.
     Flag,
     /// A whole number from 1 to this.
     Number(u64),
@@ -57,7 +62,7 @@ pub(crate) enum Kind {
 
 /// The parameters that a request has, each valid for its kind.
 #[derive(Debug)]
-pub(crate) struct Given {
+pub struct Given {
     known: &'static [Parameter],
     values: Vec<(&'static str, Value)>,
 }
@@ -78,11 +83,7 @@ struct Members<'a>(Vec<(String, &'a RawValue)>);
 impl Given {
     /// Reads the query, and a body that is a JSON object or a form. Its content tells which,
     /// because `curl --data` calls everything a form.
-    pub(crate) fn parse(
-        known: &'static [Parameter],
-        uri: &Uri,
-        body: &[u8],
-    ) -> Result<Self, Problem> {
+    pub fn parse(known: &'static [Parameter], uri: &Uri, body: &[u8]) -> Result<Self, Problem> {
         let mut given = Self { known, values: Vec::new() };
         given.add_form(uri.query().unwrap_or_default().as_bytes(), false)?;
         let mut credentials = known.iter().filter(|it| matches!(it.kind, Kind::Credential));
@@ -103,7 +104,7 @@ impl Given {
     }
 
     /// Reads the query, and skips the parameters that are not `known`.
-    pub(crate) fn among_others(known: &'static [Parameter], uri: &Uri) -> Result<Self, Problem> {
+    pub fn among_others(known: &'static [Parameter], uri: &Uri) -> Result<Self, Problem> {
         let mut given = Self { known, values: Vec::new() };
         let is_known = |pair: &&str| known.iter().any(|it| pair.split('=').next() == Some(it.name));
         let mut pairs = uri.query().unwrap_or_default().split('&').filter(is_known);
@@ -151,7 +152,8 @@ impl Given {
         Ok(())
     }
 
-    pub(crate) fn text(&self, name: &str) -> Option<&[u8]> {
+    /// The bytes of a parameter, if it was given.
+    pub fn text(&self, name: &str) -> Option<&[u8]> {
         if let Some(Value::Text(text)) = self.value(name) { Some(text) } else { None }
     }
 

@@ -17,7 +17,8 @@ const SHOWN_LENGTH: usize = 64;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
-pub(crate) enum Text {
+#[expect(missing_docs, reason = "comments would enter openapi.json")]
+pub enum Text {
     Utf8(String),
     Binary(Binary),
 }
@@ -26,7 +27,7 @@ pub(crate) enum Text {
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Binary {
+pub struct Binary {
     /// The bytes in the standard alphabet of RFC 4648.
     #[cfg_attr(
         test,
@@ -36,7 +37,8 @@ pub(crate) struct Binary {
 }
 
 impl Text {
-    pub(crate) fn new(bytes: &[u8]) -> Self {
+    /// Chooses the form for these bytes.
+    pub fn new(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Utf8(text.to_owned()),
             Err(_) => Self::Binary(Binary { base64: STANDARD.encode(bytes) }),
@@ -70,7 +72,7 @@ pub(crate) fn from_json(value: &RawValue) -> Result<Cow<'_, [u8]>, &'static str>
 }
 
 /// Decodes a part of a URL.
-pub(crate) fn from_url(encoded: &[u8]) -> Result<Cow<'_, [u8]>, Problem> {
+pub fn from_url(encoded: &[u8]) -> Result<Cow<'_, [u8]>, Problem> {
     let is_escape =
         |rest: &[u8]| rest.get(..2).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit));
     if !encoded.split(|it| *it == b'%').skip(1).all(is_escape) {
@@ -81,12 +83,12 @@ pub(crate) fn from_url(encoded: &[u8]) -> Result<Cow<'_, [u8]>, Problem> {
 }
 
 /// The key or name in a path such as `/v1/keys/a/b`. It may be any bytes, which axum would refuse.
-pub(crate) fn name_in(uri: &Uri) -> Result<Cow<'_, [u8]>, Problem> {
+pub fn name_in(uri: &Uri) -> Result<Cow<'_, [u8]>, Problem> {
     from_url(uri.path().splitn(4, '/').nth(3).unwrap_or_default().as_bytes())
 }
 
 /// The start of a client's input, in quotes.
-pub(crate) fn shown(input: &[u8]) -> String {
+pub fn shown(input: &[u8]) -> String {
     let start = &input[..input.len().min(SHOWN_LENGTH)];
     format!("'{}{}'", start.escape_ascii(), if start.len() < input.len() { "..." } else { "" })
 }

@@ -1,24 +1,23 @@
 //! Runs the HTTP API of `warlock-gateway` on a thread of its own, and gives it what only the node
 //! has: certificates, the cluster's TLS policy, and connections to the I/O workers.
 
-mod announcer;
 mod apps;
-pub mod discovery;
 pub mod etcd;
 pub mod port;
 pub(crate) mod tables;
-pub mod voter;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
-use rustix::process::{Resource, Rlimit, setrlimit};
+use warlock_apps::local::discovery::Record;
+use warlock_apps::local::{self, Announced, Announcer, Outlook};
+use warlock_apps::rooms::Voters;
+use warlock_apps::yjs::Merger;
+use warlock_apps::{registry, websockets};
 use warlock_bridge::limits::LINKS_MAX;
-use warlock_gateway::limits::WORKER_BYTES_MAX;
 use warlock_gateway::server::{self, Limits, Options, Site, Standing, Statistics};
-use warlock_gateway::sockets::{Merger, Voters};
 use warlock_gateway::{App, AppPort, Budget, Gateway, Node, Peer};
 use warlock_node::Shared;
 use warlock_node::access::openness::{Openness, Port};
@@ -28,17 +27,12 @@ use warlock_resp::RequestSpans;
 use warlock_settings::{BackendKind, Settings};
 use warlock_store::{Class, CommandSpec, Renewal};
 
-use self::announcer::{Announced, Announcer, Outlook};
 use self::apps::Apps;
-use self::discovery::Record;
 use self::port::{ApiThread, adopt, connect, user_of};
 use self::tables::GatewayTables;
 use crate::process::{clock, files, program};
 use crate::resp::{FrontHandle, Relay};
 use crate::tls::{Certificates, PortTls};
-
-/// Makes this program the process in which the gateway merges Yjs updates.
-pub const WORKER_FLAG: &str = "--yjs-worker";
 
 /// Files of the runtime, the listener, the workers, mDNS, and connections that are being refused.
 const FILES_SPARE: usize = 24 + Limits::DEFAULT.refusals;
@@ -97,13 +91,13 @@ impl GatewayServer {
         let host = Arc::new(Host { node, apps, announced });
         let registry = settings.registry.is_enabled.then(|| {
             let expires_max = settings.registry.expires_max.as_secs();
-            warlock_registry::router(warlock_registry::Options { expires_max })
+            registry::router(registry::Options { expires_max })
         });
         let options = Options {
             node: settings.node_id.number(),
             hosts: [settings.gateway.hosts.as_slice(), &settings.advertised_hosts()].concat(),
             origins: settings.gateway.origins.clone(),
-            wordings: Vec::from_iter(registry.is_some().then_some(warlock_registry::WORDING)),
+            wordings: Vec::from_iter(registry.is_some().then_some(registry::WORDING)),
             limits: Limits { connections, ..Limits::DEFAULT },
             statistics: Arc::clone(&statistics),
         };
@@ -111,15 +105,16 @@ impl GatewayServer {
         let announcer = settings.gateway.announces.then(|| {
             Announcer::new(Arc::<Host>::clone(&host), settings.peer.advertise.clone(), address)
         });
-        let voters = Voters::new(voter::command, settings.gateway.rooms_max);
-        let merger = Merger::new(worker, settings.gateway.drops_deleted_content);
+        let voters = Voters::new(program::command, settings.gateway.rooms_max);
+        let merger = Merger::new(program::command, settings.gateway.drops_deleted_content);
         let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
         let tables = GatewayTables(Arc::clone(&statistics), gateway.tables().into());
         let thread = ApiThread::start("gateway", runtime, |stages| async move {
             if let Some(announcer) = announcer {
                 tokio::spawn(announcer.run(stages.clone()));
             }
-            let routers = server::routers(gateway, Vec::from_iter(registry), merger, voters);
+            let applications = registry.into_iter().chain([websockets(merger, voters)]);
+            let routers = server::routers(gateway, applications.collect(), local::files());
             server::serve(listener, of_app, site, tls, routers, options, stages).await;
         })?;
         Ok(Self { host, address, share, statistics, tables, thread })
@@ -141,21 +136,6 @@ impl GatewayServer {
     pub fn statistics(&self) -> Arc<Statistics> {
         Arc::clone(&self.statistics)
     }
-}
-
-fn worker() -> std::process::Command {
-    let mut command = program::command();
-    command.arg(WORKER_FLAG);
-    command
-}
-
-/// The body of a process that [`worker`] has started. It returns when the node is gone.
-pub fn work() {
-    for (resource, limit) in [(Resource::As, WORKER_BYTES_MAX), (Resource::Core, 0)] {
-        // A service manager may forbid the call, and then has limits of its own.
-        _ = setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) });
-    }
-    _ = warlock_gateway::sockets::work(io::stdin().lock(), io::stdout().lock());
 }
 
 impl Share {

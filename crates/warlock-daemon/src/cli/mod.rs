@@ -20,11 +20,12 @@ use std::process::ExitCode;
 
 use clap::FromArgMatches;
 use clap::error::{ContextKind, ErrorKind};
+use warlock_apps::rooms::voter;
+use warlock_apps::yjs;
 use warlock_errors::DaemonExit;
-use warlock_runtime::gateway::{self, WORKER_FLAG};
 use warlock_runtime::process::heap::{self, Allocator};
 use warlock_runtime::process::watcher::{self, WATCH_FLAG};
-use warlock_runtime::process::{fatal_entry, journal, program};
+use warlock_runtime::process::{clock, fatal_entry, journal, program};
 use warlock_terminal::{manual, wrap};
 
 use self::arguments::{Action, Cli, Flags};
@@ -62,14 +63,14 @@ pub fn main(version: &'static str, allocator: &'static dyn Allocator) -> ExitCod
 
 fn run(version: &'static str) -> Result<(), Failure> {
     let first = std::env::args_os().nth(1);
-    if first.as_ref().is_some_and(|it| it == WORKER_FLAG) {
+    if first.as_ref().is_some_and(|it| it == yjs::FLAG) {
         heap::start_purging();
-        gateway::work();
+        yjs::work();
         return Ok(());
-    } else if first.as_ref().is_some_and(|it| it == gateway::voter::FLAG)
+    } else if first.as_ref().is_some_and(|it| it == voter::FLAG)
         && let Some(id) = std::env::args_os().nth(2).and_then(|it| it.to_str()?.parse().ok())
     {
-        return Ok(gateway::voter::run(id)?);
+        return Ok(voter::run(id, clock::now)?);
     }
     if let Some(id) = first.and_then(|it| it.to_str()?.strip_prefix(WATCH_FLAG)?.parse().ok()) {
         return Ok(watcher::watch(id)?);

@@ -15,8 +15,6 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-#[cfg(test)]
-pub(crate) use description::tests::taking;
 use serde::Serialize;
 use warlock_bridge::auth::{Caller, Gateway};
 use warlock_bridge::link::Access;

@@ -40,7 +40,7 @@ pub use self::statistics::{Statistics, Times};
 use self::table::ConnectionTable;
 pub use self::wording::Wording;
 use crate::routes::Application;
-use crate::{apps, feeds, logins, routes, sockets};
+use crate::{feeds, logins, routes};
 
 /// How long to wait after an error that the next `accept` would meet again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -120,18 +120,19 @@ pub struct Routers {
     pub of_app_pages: Router,
 }
 
-/// The gateway's own routes, and those of `applications`.
+/// The gateway's own routes, those of `applications`, and the `files` under the host of an app.
 pub fn routers(
     gateway: Gateway,
     applications: Vec<Application>,
-    merger: sockets::Merger,
-    voters: sockets::Voters,
+    files: Router<Gateway>,
 ) -> Routers {
-    let api = routes::router().merge(feeds::router()).merge(sockets::router(merger, voters));
-    let own = routes::with_description(api.clone().merge(logins::routes()), applications);
+    let core = routes::router().merge(feeds::router());
+    let for_apps = applications.iter().filter(|it| it.is_for_apps);
+    let api = for_apps.fold(core.clone(), |all, it| all.merge(it.router.clone()));
+    let own = routes::with_description(core.merge(logins::routes()), applications);
     Routers {
         own: own.with_state(gateway.clone()).merge(crate::console::router()),
-        of_apps: api.clone().merge(apps::router()).with_state(gateway.clone()),
+        of_apps: api.clone().merge(files).with_state(gateway.clone()),
         of_app_pages: api.with_state(gateway),
     }
 }

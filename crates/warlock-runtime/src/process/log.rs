@@ -215,6 +215,8 @@ fn part(target: &str) -> &str {
         ("backend", Some("redis")) => "side",
         ("backend" | "cluster" | "daemon" | "runtime", _) => "core",
         ("resp", _) => "front",
+        ("warlock_apps", Some("local")) => "gateway",
+        ("warlock_apps", _) => "warlock_gateway",
         ("cli", _) => "warlockd",
         ("process", Some("systemd")) => "service",
         ("process", Some(part)) | (part, _) => part,

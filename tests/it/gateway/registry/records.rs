@@ -228,7 +228,7 @@ fn a_hyperty_that_returns_after_its_deletion_is_reported_and_found_without_its_p
 /// The test calls the registry's script itself, to shorten the day.
 #[test]
 fn a_record_and_its_index_entries_go_without_a_request() {
-    let script = include_str!("../../../../crates/warlock-registry/src/scripts/write.lua");
+    let script = include_str!("../../../../crates/warlock-apps/src/registry/scripts/write.lua");
     let cluster = registry(1).start();
     let (mut http, mut resp) = (cluster.node(1).gateway(), cluster.node(1).connect());
     let register = |resp: &mut Client, id: &str, user: &str| {

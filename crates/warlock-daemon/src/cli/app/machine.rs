@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
+use warlock_apps::local::discovery::Record;
 use warlock_node::{JoinToken, TokenFile};
-use warlock_runtime::gateway::discovery::Record;
 use warlock_runtime::process::files::{PRIVATE, replace};
 use warlock_wal::AnchoredPath;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
-use warlock_runtime::gateway::discovery::{Record, Responder};
+use warlock_apps::local::discovery::{Record, Responder};
 
 use super::machine::Machine;
 use super::{AppOptions, POLL, REPORTED_EVERY, complain};

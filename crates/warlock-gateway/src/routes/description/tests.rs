@@ -1,53 +1,25 @@
 //! Generates `openapi.json` from the handlers. `UPDATE=1` rewrites the file.
-//!
-//! A handler declares the statuses that are its own. Those of every request are added here.
 
 use std::sync::Arc;
-use std::{env, fs, io, mem};
+use std::{env, fs, io};
 
 use serde_json::Value;
-use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
-use utoipa::openapi::request_body::RequestBodyBuilder;
-use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaType, Type};
+use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{
-    Content, InfoBuilder, KnownFormat, OpenApi, Paths, Ref, RefOr, Required, Response, Schema,
-    SchemaFormat,
-};
+use utoipa::openapi::{InfoBuilder, KnownFormat, OpenApi, RefOr, Schema, SchemaFormat};
 use utoipa::{OpenApi as _, PartialSchema, ToSchema};
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
-use warlock_bridge::problem::{MEDIA_TYPE, invalid};
+use utoipa_axum::router::OpenApiRouter;
+use warlock_bridge::problem::invalid;
 
 use super::{OWN, VERSION, join};
-use crate::parameters::{Kind, Parameter};
+use crate::description::complete_paths;
 use crate::routes::{command, keys, listing, locks, nodes, sessions};
-use crate::sockets::{Merger, Voters};
-use crate::{Budget, Gateway, Node, Peer, feeds, logins, server, sockets};
+use crate::{Budget, Gateway, Node, Peer, feeds, logins, server};
 
 const SUMMARY: &str = "Keys, locks, sessions, commands and feeds of a Warlock cluster. Any node \
     takes any request. 2xx means that the request was executed, 4xx and 503 that it was not, and \
     504 that the outcome is unknown. A time is written as `500ms`, `30s` or `1h30m`; a number \
     without a unit is in seconds.";
-
-/// The errors that any request can get.
-const COMMON: &[(&str, &str)] = &[
-    ("400", "The request is malformed."),
-    ("401", "The login is missing or wrong."),
-    ("403", "The user lacks a right, the origin is foreign, or TLS is required."),
-    ("404", "There is no such route or resource."),
-    ("408", "The request came too slowly."),
-    ("409", "The request conflicts with the state of the cluster."),
-    ("413", "The request is too large."),
-    ("421", "The `Host` is not one of the gateway's."),
-    ("422", "The reply is too large."),
-    ("429", "Too many logins have failed."),
-    ("431", "The header fields are too large."),
-    ("500", "The gateway has a bug. The outcome is unknown."),
-    ("503", "The request was not executed. Repeat it, on any node."),
-];
-
-/// The same for requests that change something.
-const UNKNOWN: (&str, &str) = ("504", "The request may or may not take effect.");
 
 /// Routes that only catch mistakes, or lead to the console.
 const UNDESCRIBED: &[&str] = &["/", "/v1/keys/", "/v1/feeds/{stream}/{rest}"];
@@ -99,7 +71,6 @@ fn the_file_describes_the_handlers() {
         command::description(),
         nodes::description(),
         feeds::description(),
-        sockets::description(),
         logins::description(),
     ];
     let events =
@@ -118,9 +89,7 @@ fn the_file_describes_the_handlers() {
 #[test]
 fn the_file_has_every_path_that_is_served() {
     let gateway = Gateway::new(Arc::new(Absent), 1, Budget::new(0));
-    let (merger, voters) =
-        (Merger::new(|| unreachable!(), false), Voters::new(|| unreachable!(), 0));
-    let router = format!("{:?}", server::routers(gateway, Vec::new(), merger, voters).own);
+    let router = format!("{:?}", server::routers(gateway, Vec::new(), axum::Router::new()).own);
     let router = router.replace("{*", "{");
     let is_of_api =
         |it: &&str| it.starts_with('/') && !it.starts_with("/ui") && !it.contains("axum");
@@ -153,12 +122,7 @@ fn names(object: &Value) -> Vec<&str> {
 fn complete(api: &mut OpenApi) {
     let info = InfoBuilder::new().title("Warlock").version(VERSION);
     api.info = info.description(Some(SUMMARY)).build();
-    // OpenAPI has no parameter that spans slashes.
-    let paths = mem::take(&mut api.paths.paths).into_iter();
-    api.paths.paths = paths.map(|(path, item)| (path.replace("{*", "{"), item)).collect();
-    for (method, operation) in operations(&mut api.paths) {
-        add_errors(method, operation);
-    }
+    complete_paths(&mut api.paths);
     let components = api.components.get_or_insert_default();
     components.schemas.insert(Problem::name().into_owned(), Problem::schema());
     let schemes = [
@@ -173,91 +137,4 @@ fn complete(api: &mut OpenApi) {
     let logins = schemes.iter().map(|(name, _)| SecurityRequirement::new(*name, [""; 0]));
     api.security = Some(logins.chain([SecurityRequirement::default()]).collect());
     components.add_security_schemes_from_iter(schemes);
-}
-
-fn add_errors(method: &str, operation: &mut Operation) {
-    let responses = &mut operation.responses.responses;
-    if responses.contains_key("default") {
-        // An application has described its own format for errors.
-        return;
-    }
-    let may_write = !["GET", "HEAD"].contains(&method);
-    for (status, meaning) in COMMON.iter().copied().chain(may_write.then_some(UNKNOWN)) {
-        responses.entry(status.to_owned()).or_insert_with(|| Response::new(meaning).into());
-    }
-    for (_, response) in responses.range_mut("400".to_owned()..) {
-        if let RefOr::T(Response { content, .. }) = response
-            && method != "HEAD"
-        {
-            let problem = Content::new(Some(Ref::from_schema_name(Problem::name())));
-            content.insert(MEDIA_TYPE.to_owned(), problem.into());
-        }
-    }
-}
-
-/// Adds parameters to the description of one route. `POST` and `PATCH` show them as a body too,
-/// unless they have another.
-pub(crate) fn taking<S>(
-    known: &[Parameter],
-    mut route: UtoipaMethodRouter<S>,
-) -> UtoipaMethodRouter<S> {
-    for (method, operation) in operations(&mut route.1) {
-        let mut body =
-            ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(false)));
-        for Parameter { name, kind, help } in known {
-            let parameter = ParameterBuilder::new()
-                .name(*name)
-                .parameter_in(ParameterIn::Query)
-                .required(Required::False)
-                .description(Some(*help))
-                .schema(Some(schema_of(*kind, false)));
-            if !matches!(kind, Kind::Credential) {
-                operation.parameters.get_or_insert_default().push(parameter.build().into());
-            }
-            body = body.property(*name, schema_of(*kind, true).description(Some(*help)));
-        }
-        if ["POST", "PATCH"].contains(&method) && operation.request_body.is_none() {
-            let body = RequestBodyBuilder::new()
-                .description(Some("The parameters that are not in the query."))
-                .content("application/json", Content::new(Some(body)));
-            operation.request_body = Some(body.build().into());
-        }
-    }
-    route
-}
-
-/// All operations, each with its method.
-fn operations(paths: &mut Paths) -> impl Iterator<Item = (&'static str, &mut Operation)> {
-    paths.paths.values_mut().flat_map(|item| {
-        let all = [
-            ("GET", &mut item.get),
-            ("HEAD", &mut item.head),
-            ("POST", &mut item.post),
-            ("PUT", &mut item.put),
-            ("PATCH", &mut item.patch),
-            ("DELETE", &mut item.delete),
-        ];
-        all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
-    })
-}
-
-fn schema_of(kind: Kind, is_json: bool) -> ObjectBuilder {
-    let of = |types: &[Type]| {
-        let all = types.iter().cloned().chain([Type::Null]);
-        let types = if is_json { all.collect() } else { SchemaType::new(types[0].clone()) };
-        ObjectBuilder::new().schema_type(types)
-    };
-    match kind {
-        Kind::Text | Kind::Credential => of(&[Type::String]),
-        Kind::Flag => of(&[Type::Boolean]),
-        // Without a format, generated clients have 32 bits for a token.
-        Kind::Number(most) => of(&[Type::Integer])
-            .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
-            .minimum(Some(1))
-            .maximum(Some(most)),
-        Kind::Index(most) => of(&[Type::Integer]).minimum(Some(0)).maximum(Some(most)),
-        Kind::Time(..) => of(&[Type::String, Type::Number])
-            .pattern(Some("^([0-9]+([.][0-9]+)?(ms|s|m|h|d)?)+$"))
-            .examples(["1s"]),
-    }
 }
