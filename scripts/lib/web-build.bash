@@ -16,7 +16,7 @@ build() { # the examples, or none for all
     if [[ ${1:-chat} == chat ]]; then scripts/stages/wasm.sh; fi
     build_web_package
     for example in "${@:-${all[@]}}"; do
-        refresh "$example" "$PACKAGE/dist $PACKAGE/examples/$example $PACKAGE/examples/*.css" \
+        refresh "$example" "$PACKAGE/dist $PACKAGE/examples/$example $PACKAGE/examples/*.*" \
             tool vite build --logLevel warn "examples/$example"
     done
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use warlock_paxos::{
     Change, Incarnation, Instant, Member, Membership, MembershipRecord, NodeId, Seat, Slot, Span,
+    View,
 };
 
 use crate::event::PeerId;
@@ -32,6 +33,8 @@ pub(crate) struct Peer {
     /// When it last asked for a vote.
     pub(crate) ready: Option<Instant>,
     pub(crate) farewell: Option<Farewell>,
+    /// The view in which it has yielded to this peer.
+    pub(crate) yielded: Option<View>,
 }
 
 impl Presence {
@@ -59,14 +62,17 @@ impl Presence {
         self.peers.retain(|id, peer| peer.is_linked || is_member(*id));
     }
 
-    /// The sender of a packet, unless that is to be ignored.
+    /// The sender of a packet, unless that is to be ignored. Only what `may_be_relayed` needs no
+    /// link.
     pub(crate) fn hear(
         &mut self,
         now: Instant,
         from: PeerId,
         generation: u32,
+        may_be_relayed: bool,
     ) -> Option<&mut Peer> {
-        let peer = self.peers.get_mut(&from).filter(|it| it.is_linked && it.farewell.is_none())?;
+        let is_heard = |it: &&mut Peer| (it.is_linked || may_be_relayed) && it.farewell.is_none();
+        let peer = self.peers.get_mut(&from).filter(is_heard)?;
         match peer.heard {
             Some((known, _)) if generation < known => return None,
             Some((known, _)) if generation > known => (peer.asked, peer.ready) = (None, None),
@@ -126,29 +132,61 @@ impl Presence {
         })
     }
 
-    /// The membership in which `heir` is the only voter, if the others have left it the room (T1).
+    /// The older of the last two electors, if `own` is the younger one. `own` must then decide
+    /// nothing more in this view.
+    pub(crate) fn senior<'a>(&self, own: NodeId, membership: &'a Membership) -> Option<&'a Member> {
+        match self.heirs(own, membership)?[..] {
+            [older, _] if older.node != own => Some(older),
+            _ => None,
+        }
+    }
+
+    /// The electors that remain after the farewells, by age, if those are `own` and at most one
+    /// other, with whom it cannot elect a master.
+    fn heirs<'a>(&self, own: NodeId, membership: &'a Membership) -> Option<Vec<&'a Member>> {
+        let is_own = |member: &Member| member.node == own;
+        let electors = || membership.members().iter().filter(|it| membership.is_elector(it.node));
+        // This is asked for each packet, and nobody has left in most views.
+        electors().find(|it| !is_own(it) && self.farewell(it, membership).is_some())?;
+        let stays = |it: &&Member| is_own(it) || self.farewell(it, membership).is_none();
+        let mut heirs = Vec::from_iter(electors().filter(stays));
+        heirs.extend(membership.member(own).filter(|_| !membership.is_elector(own)));
+        let is_heir = |node| heirs.iter().any(|it| it.node == node);
+        let are_stranded = membership.is_elector(own) && !membership.is_election_quorum(is_heir);
+        (heirs.len() == 1 || (heirs.len() == 2 && are_stranded)).then_some(heirs)
+    }
+
+    /// The farewell of a member, unless that knew a later view.
+    fn farewell(&self, member: &Member, membership: &Membership) -> Option<Farewell> {
+        self.peer(member)?.farewell.filter(|it| it.view <= membership.view())
+    }
+
+    /// The membership in which only the heirs vote, if `own` may put it in force (T1).
     ///
     /// A page that closes has time for one packet, and not for a change of the membership. So all
-    /// other electors must have said farewell, in no later view. Then nothing more can be decided,
-    /// and the heir only has to have everything that was.
+    /// other electors must have said farewell, in no later view, or one of them has yielded. Then
+    /// nobody else can decide anything. Every quorum of the new view has all heirs, so they only
+    /// have to have, together, everything that was decided.
     pub(crate) fn inheritance(
         &self,
-        heir: NodeId,
+        own: NodeId,
         applied: Slot,
         membership: &Membership,
     ) -> Option<MembershipRecord> {
-        let farewell =
-            |member| self.peer(member)?.farewell.filter(|it| it.view <= membership.view());
-        let others = || membership.members().iter().filter(|member| member.node != heir);
-        let mut electors = others().filter(|member| membership.is_elector(member.node)).peekable();
-        if electors.peek().is_none() || !electors.all(|member| farewell(member).is_some()) {
+        let heirs = self.heirs(own, membership)?;
+        let has_yielded =
+            |it| self.peer(it).is_some_and(|it| it.yielded == Some(membership.view()));
+        if !heirs.iter().all(|it| it.node == own || has_yielded(it)) {
             return None;
         }
-        let is_in_every_quorum = !membership.has_any_quorum(|node| node != heir);
-        let has_all = others().all(|it| farewell(it).is_some_and(|last| last.applied <= applied));
-        let stays = |it: &&Member| it.node == heir || !membership.is_elector(it.node);
+        let is_heir = |node| heirs.iter().any(|it| it.node == node);
+        let is_in_every_quorum = !membership.has_any_quorum(|node| !is_heir(node));
+        let mut others = membership.members().iter().filter(|it| !is_heir(it.node));
+        let has_all =
+            others.all(|it| self.farewell(it, membership).is_some_and(|it| it.applied <= applied));
+        let stays = |it: &&Member| is_heir(it.node) || !membership.is_elector(it.node);
         let members = membership.members().iter().filter(stays).map(|member| {
-            let seat = if member.node == heir { Seat::Voter } else { Seat::Observer };
+            let seat = if is_heir(member.node) { Seat::Voter } else { Seat::Observer };
             Member { seat, voted: false, ..member.clone() }
         });
         (is_in_every_quorum || has_all).then(|| MembershipRecord {

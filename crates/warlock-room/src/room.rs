@@ -9,7 +9,7 @@ use warlock_paxos::{Instant, Membership, NodeId, Slot, View};
 use crate::event::{End, Event, PeerId};
 use crate::ledger::Snapshot;
 use crate::limits::RETRY;
-use crate::member::{Member, Surroundings};
+use crate::member::{Member, Surroundings, is_about_views};
 use crate::outbox::{Outbox, Refused};
 use crate::presence::Presence;
 use crate::status::{Phase, Status};
@@ -80,7 +80,7 @@ impl Room {
             .retain(self.member.as_ref().map_or(&[], |it| it.membership().members()));
     }
 
-    /// Takes a packet from a link.
+    /// Takes a packet from a link, or a farewell that has come by another way.
     ///
     /// # Errors
     /// It is malformed. The host must close the link.
@@ -130,7 +130,9 @@ impl Room {
         let next =
             Farewell { view: next.view.max(last.view), applied: next.applied.max(last.applied) };
         if self.farewell.replace((self.generation, next)) != self.farewell {
-            let packet = Packet::encode(self.generation, Vec::from([Frame::Farewell(next)]));
+            // The packets that tell of its last view may be lost with the page.
+            let frames = self.member.iter().map(Member::welcome).chain([Frame::Farewell(next)]);
+            let packet = Packet::encode(self.generation, frames.collect());
             self.around.events.insert(0, Event::Farewell(packet));
         }
         self.around.post.flush(self.generation, &mut self.around.events);
@@ -164,7 +166,11 @@ impl Room {
         generation: u32,
         frame: Frame,
     ) -> Result<(), Malformed> {
-        let Some(peer) = self.around.presence.hear(now, from, generation) else { return Ok(()) };
+        let has_yielded = self.senior().is_some();
+        let may_be_relayed = matches!(frame, Frame::Welcome { .. } | Frame::Farewell(_));
+        let Some(peer) = self.around.presence.hear(now, from, generation, may_be_relayed) else {
+            return Ok(());
+        };
         let (sender, own) = (from.incarnation(generation), self.own.incarnation(self.generation));
         match (frame, &mut self.member) {
             (Frame::Join(applicant), member) => {
@@ -189,7 +195,9 @@ impl Room {
             (Frame::Roles { from, to, message }, member) => {
                 peer.asked = None;
                 let message = wire::message(&message)?;
-                if let Some(member) = member.as_mut().filter(|member| member.id() == to) {
+                // A late acceptance could let it decide another view than the one of its senior.
+                let is_heard = !has_yielded || is_about_views(&message);
+                if let Some(member) = member.as_mut().filter(|it| it.id() == to && is_heard) {
                     member.receive(sender, from, message);
                 }
             }
@@ -201,9 +209,17 @@ impl Room {
                     member.lose(now, from, true);
                 }
             }
+            (Frame::Yield(view), _) => peer.yielded = Some(view),
             (Frame::Lost, None) | (Frame::Refused(_), Some(_)) => {}
         }
         Ok(())
+    }
+
+    /// The peer to which this one has yielded the room.
+    fn senior(&self) -> Option<PeerId> {
+        let member = self.member.as_ref()?;
+        let senior = self.around.presence.senior(member.id(), member.membership())?;
+        Some(PeerId::of(senior.incarnation))
     }
 
     /// Repeats the request that this peer has, if any.
@@ -212,7 +228,8 @@ impl Room {
             return;
         }
         self.asks_at = now.after(RETRY);
-        let (presence, post) = (&self.around.presence, &mut self.around.post);
+        let (senior, presence) = (self.senior(), &self.around.presence);
+        let post = &mut self.around.post;
         let Some(member) = &self.member else {
             let join = Frame::Join(match self.kind {
                 Kind::Tab => Applicant::Tab(self.around.outbox.author),
@@ -222,6 +239,9 @@ impl Room {
             return links.for_each(|peer| post.send(peer, join.clone()));
         };
         let membership = member.membership();
+        if let Some(senior) = senior {
+            return post.send(senior, Frame::Yield(membership.view()));
+        }
         let Some(master) = member.master(now).and_then(|it| membership.member(it.node)) else {
             // Its own view may have no member left that could tell it of a later one.
             let is_member =

@@ -90,6 +90,8 @@ pub(crate) enum Frame {
         message: Bytes,
     },
     Farewell(Farewell),
+    /// The younger of the last two electors decides nothing more in this view.
+    Yield(View),
 }
 
 /// Who asks to be admitted.

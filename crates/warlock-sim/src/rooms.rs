@@ -23,7 +23,7 @@ pub struct Totals {
     pub snapshots: u64,
     /// Tabs that were removed, and have joined again.
     pub returns: u64,
-    /// Rounds in which all voters but one have closed.
+    /// Rounds in which half of the voters or more have closed.
     pub inheritances: u64,
     /// Runs that a storm has ended.
     pub lost: u64,
@@ -99,6 +99,21 @@ fn step(world: &mut World, tabs_max: usize) -> bool {
             living.iter().filter(|it| **it != one).for_each(|it| world.close(*it));
         }
         4 => world.freeze(one),
+        7 if matches!(voters.len(), 2 | 4) && living.len() == voters.len() => {
+            world.totals.inheritances += 1;
+            let mut leavers = voters.clone();
+            world.random.shuffle(&mut leavers);
+            for &leaver in &leavers[..voters.len() / 2] {
+                world.hide(leaver);
+                let pause = world.random.pick(&[0, 3, 30]);
+                world.pass(pause);
+            }
+        }
+        // A page that returns from the browser's cache is loaded again, and is a new peer.
+        7 if living.len() > 1 => {
+            world.hide(one);
+            world.open(Kind::Tab);
+        }
         5 => living.iter().for_each(|it| world.cut(one, *it)),
         6 => world.cut(one, other),
         8 => world.open(Kind::Server),
@@ -124,7 +139,8 @@ fn storm(world: &mut World, tabs_max: usize) -> bool {
         let one = if world.random.chance(400) { world.master().unwrap_or(one) } else { one };
         match world.random.below(9) {
             0 if is_deadly && living.len() > 1 && world.random.chance(300) => world.kill(one),
-            1 | 2 if is_deadly && living.len() > 1 => world.close(one),
+            1 if is_deadly && living.len() > 1 => world.close(one),
+            2 if is_deadly && living.len() > 1 => world.hide(one),
             3 => world.freeze(one),
             4 => world.cut(one, other),
             5 => world.stall(one, other),

@@ -204,6 +204,82 @@ test('the shopping example shares its list, counter and note', async () => {
   await first.getByText('The list is empty.').waitFor();
 });
 
+/** Two clicks at one place, of which the second comes when `between` has changed the page. */
+async function doubleTap(page, button, between) {
+  await button.scrollIntoViewIfNeeded();
+  const { x, y } = await button.boundingBox();
+  const [session, timestamp] = [await page.context().newCDPSession(page), Date.now() / 1000];
+  for (const tap of [0, 1]) {
+    for (const type of ['mousePressed', 'mouseReleased']) {
+      const event = { type, x: x + 9, y: y + 9, button: 'left', clickCount: 1 };
+      await session.send('Input.dispatchMouseEvent', { ...event, timestamp: timestamp + tap / 5 });
+    }
+    await between();
+  }
+}
+
+test('a double tap acts once, and changes of others leave the focus', async () => {
+  await cluster.ask('DEL app:shopping:items');
+  await cluster.ask('SADD app:shopping:items bread eggs milk');
+  const [first, second] = await openExample('shopping');
+  const bought = (page, item) => page.locator('li', { hasText: item }).getByRole('button');
+  await bought(second, 'milk').focus();
+  await doubleTap(first, bought(first, 'bread'), () =>
+    bought(first, 'bread').waitFor({ state: 'detached' }),
+  );
+  assert.deepEqual(await first.locator('li span').allTextContents(), ['eggs', 'milk']);
+  await bought(second, 'bread').waitFor({ state: 'detached' });
+  await second.keyboard.press('Enter');
+  await bought(first, 'milk').waitFor({ state: 'detached' });
+  await cluster.ask('DEL app:shopping:items');
+
+  const [student, other] = await openExample('queue');
+  for (const [page, name] of [
+    [student, 'Ana'],
+    [other, 'Ben'],
+  ]) {
+    await page.getByLabel('Your name').fill(name);
+    const button = page.getByRole('button', { name: 'Join the queue' });
+    await doubleTap(page, button, () => page.getByText('You are number').waitFor());
+  }
+  const teacher = await visit(stage.browser, address('queue', 3));
+  await teacher.getByText('Ben').waitFor();
+  await other.getByRole('button', { name: 'Leave' }).focus();
+  await doubleTap(teacher, teacher.locator('#next'), () =>
+    teacher.locator('#current').getByText('Ana').waitFor(),
+  );
+  await teacher.getByText('Connected', { exact: true }).waitFor();
+  await other.getByText('You are number 1.').waitFor();
+  await other.keyboard.press('Enter');
+  await teacher.getByText('Nobody is waiting.').waitFor();
+  assert.equal(await teacher.locator('#current bdi').textContent(), 'Ana');
+});
+
+test('the shopping example shows a broken counter, and saves without its own node', async () => {
+  const [page] = await openExample('shopping');
+  await page.getByText(/^Saved/).waitFor();
+  await cluster.ask('SET app:shopping:guests many');
+  await page.getByText('Cannot use app:shopping:guests').waitFor();
+  assert.equal(await page.textContent('#guests'), '?');
+  await cluster.ask('DEL app:shopping:guests');
+  await page.evaluate(() => navigator.serviceWorker.ready);
+  await page.waitForFunction(() => Object.values(localStorage).some((it) => / .* /.test(it)));
+  cluster.signal(1, 'SIGSTOP');
+  try {
+    await page.reload();
+    await page.getByLabel('Item').fill('without n1');
+    await page.keyboard.press('Enter');
+    await eventually(async () => {
+      assert.deepEqual(await cluster.ask('SMEMBERS app:shopping:items', { node: 2 }), [
+        'without n1',
+      ]);
+    });
+  } finally {
+    cluster.signal(1, 'SIGCONT');
+  }
+  await whole(cluster);
+});
+
 /** Opens an example through a relay. The page finds no other node, so a cut is an outage. */
 async function openBehindRelay(name) {
   const [witness] = await openExample(name);

@@ -235,6 +235,9 @@ test('tabs follow a key that is deleted, replaced, or given another type', async
   await cluster.ask('DEL other:set');
   await cluster.ask('SET other:counter 41');
   await show(all, [], 41);
+  await cluster.ask('SET other:counter words');
+  await all[0].waitForFunction(() => counter.error?.code === 'WRONGTYPE' && counter.value === 0);
+  await cluster.ask('SET other:counter 41');
   await cluster.ask('LPUSH other:set entry');
   await all[0].waitForFunction(() => set.error?.code === 'WRONGTYPE');
   await assert.rejects(

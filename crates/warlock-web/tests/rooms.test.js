@@ -7,10 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { readdirSync, readFileSync } from 'node:fs';
-import puppeteer from 'puppeteer-core';
 import { Receiver } from 'ws';
-import { eventually, openSocket, range, seeded, size, which } from './harness.js';
-import { logOf, say, Tabs } from './tabs.js';
+import { eventually, openSocket, range, seeded, size } from './harness.js';
+import { launchFirefox, logOf, say, Tabs } from './tabs.js';
 
 const CHAT = fileURLToPath(new URL('../examples/chat/dist', import.meta.url));
 
@@ -162,10 +161,7 @@ test('C5: without the gateway the chat goes on, and a killed tab is removed', as
 });
 
 test('C7: Chromium, Firefox and warlockd are members of one room', async (t) => {
-  const firefox = await puppeteer.launch({
-    browser: 'firefox',
-    executablePath: process.env.FIREFOX ?? which('firefox-esr'),
-  });
+  const firefox = await launchFirefox();
   t.after(() => firefox.close());
   const first = await tabs.open({ server: true });
   await say(first, 'from Chromium');
@@ -174,18 +170,30 @@ test('C7: Chromium, Firefox and warlockd are members of one room', async (t) => 
   assert.deepEqual(await equalLogs(), ['from Chromium', 'from Firefox']);
   await tabs.kill(first);
   await say(tabs.living[0], 'with the server');
+  await tabs.clear();
+  await t.test('C8: half of the tabs close at once in Firefox', () => closeHalves(firefox));
 });
 
-test('C8: of two tabs either may close, and the other still writes', async () => {
-  await tabs.open();
-  for (const leaver of [0, 1]) {
-    await tabs.open();
-    await tabs.settle();
-    await tabs.close(tabs.living[leaver]);
-    await say(tabs.living[0], `alone ${leaver}`);
+/** Rooms of two and of four tabs lose half of them at once, again and again. */
+async function closeHalves(browser) {
+  const closes = Number(process.env.CLOSES ?? size(2, 25));
+  const lines = [];
+  for (const count of [2, 4]) {
+    for (const round of range(closes)) {
+      while (tabs.living.length < count) await tabs.enter(await tabs.load(browser));
+      await tabs.settle();
+      const leavers = range(count / 2).map((it) => tabs.living[(round + it) % count]);
+      await Promise.all(leavers.map((tab) => tabs.close(tab)));
+      await tabs.settle();
+      lines.push(`${round} of ${count}`);
+      await say(tabs.living[0], lines.at(-1));
+    }
   }
-  assert.deepEqual(await equalLogs(), ['alone 0', 'alone 1']);
-});
+  await tabs.settle();
+  assert.deepEqual(await equalLogs(), lines);
+}
+
+test('C8: half of the tabs close at once in Chromium', () => closeHalves(tabs.browser));
 
 test('a server keeps a room that all tabs have left, and returns after a restart', async () => {
   await tabs.furnish(2, { server: true });
@@ -281,11 +289,51 @@ test('mistakes and limits get errors that say what is wrong', async () => {
   (await eventually(() => link('three'))).close();
 });
 
-test('C8: the chat says why it cannot write, and can with a voting server', async () => {
+function deployChat() {
   tabs.cluster.admin(1, 'app', 'deploy', 'chat', CHAT);
-  const address = tabs.cluster.gateway(1).replace('127.0.0.1', 'chat.localhost');
-  const sees = (tab, text) =>
-    tab.waitForFunction((it) => document.body.innerText.includes(it), { polling: 50 }, text);
+  return tabs.cluster.gateway(1).replace('127.0.0.1', 'chat.localhost');
+}
+
+const sees = (tab, text) =>
+  tab.waitForFunction((it) => document.body.innerText.includes(it), { polling: 50 }, text);
+
+test('the chat keeps the place of a reader, says what it leaves out, and returns', async () => {
+  const reader = await tabs.load(tabs.browser, deployChat());
+  await reader.click('button');
+  await sees(reader, 'Tab 1 is master');
+  const writer = await tabs.load(tabs.browser, await reader.$eval('#link', (it) => it.href));
+  await sees(writer, ', voter');
+  const write = async (...lines) => {
+    await writer.evaluate((lines) => {
+      for (const line of lines) {
+        document.getElementById('line').value = line;
+        document.getElementById('say').requestSubmit();
+      }
+    }, lines);
+    await sees(reader, lines.at(-1));
+    await reader.evaluate(() => new Promise(requestAnimationFrame));
+  };
+  const top = () => reader.$eval('#lines', (it) => it.scrollTop);
+  await write(...range(50).map((it) => `early ${it}`));
+  assert.ok((await top()) > 100);
+  await reader.$eval('#lines', (it) => (it.scrollTop = 100));
+  await write('a later line');
+  assert.equal(await top(), 100);
+  await write(...range(2000).map((it) => `late ${it}`));
+  await sees(reader, 'Only the last 2,000 lines are shown.');
+  // The events of the back/forward cache, which this browser does not use.
+  await reader.evaluate(() => {
+    for (const type of ['pagehide', 'pageshow']) {
+      dispatchEvent(new PageTransitionEvent(type, { persisted: true }));
+    }
+  });
+  await eventually(async () =>
+    assert.match(await reader.$eval('#role', (it) => it.innerText), /^Tab [3-9]/),
+  );
+});
+
+test('C8: the chat says why it cannot write, and can with a voting server', async () => {
+  const address = deployChat();
   for (const hasServer of [false, true]) {
     const first = await tabs.load(tabs.browser, address);
     if (hasServer) await first.click('#server');

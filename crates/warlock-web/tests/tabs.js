@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import puppeteer from 'puppeteer-core';
 import { serveSite } from './browser.js';
-import { chromiumOptions, Cluster, eventually, PATIENCE_MS, Relay } from './harness.js';
+import { chromiumOptions, Cluster, eventually, PATIENCE_MS, Relay, which } from './harness.js';
 
 const AGAINST_THROTTLING = [
   '--disable-background-timer-throttling',
@@ -23,6 +23,12 @@ function launch(hidesTabs) {
     protocolTimeout: 5 * PATIENCE_MS,
   });
 }
+
+export const launchFirefox = () =>
+  puppeteer.launch({
+    browser: 'firefox',
+    executablePath: process.env.FIREFOX ?? which('firefox-esr'),
+  });
 
 export class Tabs {
   /** The tabs that are neither closed nor killed. */

@@ -114,10 +114,9 @@ impl Member {
         if from == self.id() || !self.horizon.admits(&message) || !self.horizon.reaches(&message) {
             return;
         }
-        let is_about_views = matches!(message, Message::Heartbeat(_) | Message::InForce(_));
         if self.membership().admits(from, sender) {
             self.node.receive(from, message);
-        } else if !self.membership().is_member(from) && is_about_views {
+        } else if !self.membership().is_member(from) && is_about_views(&message) {
             // It has been removed, or knows a later view.
             self.strangers.push((from, PeerId::of(sender)));
             self.node.receive(from, message);
@@ -294,6 +293,11 @@ impl Member {
         self.node.leader.note_listeners(membership.others(self.id()).to_vec());
         self.node.with_leader(now, |leader, out| leader.wish_lease(now, lease(membership), out));
     }
+}
+
+/// Whether a message may tell of a later view, and is no vote.
+pub(crate) const fn is_about_views(message: &Message) -> bool {
+    matches!(message, Message::Heartbeat(_) | Message::InForce(_))
 }
 
 /// The lease for a room of this size.

@@ -100,6 +100,25 @@ fn the_last_voter_takes_over_only_after_all_farewells_and_with_all_entries() {
 }
 
 #[test]
+fn the_last_two_voters_take_over_together_also_if_the_links_have_ended() {
+    for (count, leavers) in [(4, &[0, 1][..]), (4, &[1, 3]), (5, &[0, 2, 4])] {
+        let mut peers = Peers::new(count, Settings::DEFAULT);
+        let heirs = Vec::from_iter((0..count).filter(|it| !leavers.contains(it)));
+        for &leaver in leavers {
+            let now = peers.now;
+            heirs.iter().for_each(|it| peers.rooms[*it].link_closed(now, PeerId(leaver as u64)));
+            peers.close(leaver);
+        }
+        peers.silent.push(heirs[1]);
+        peers.pass(3000);
+        assert_eq!(peers.phase(heirs[0]), (Phase::NoMajority(1), count));
+        peers.silent.pop();
+        peers.pass(3000);
+        heirs.iter().for_each(|it| assert_eq!(peers.phase(*it), (Phase::Ready, 2)));
+    }
+}
+
+#[test]
 fn a_server_that_leads_hands_over_to_a_tab() {
     let server_leads = |peers: &Peers| {
         let Status { master, members, .. } = peers.rooms[1].status(peers.now);

@@ -1,7 +1,9 @@
 //! One page: its room, its clock, and an application that checks every entry.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use warlock_paxos::{Instant, NodeId};
+use warlock_paxos::{Instant, NodeId, View};
 use warlock_room::{Event, Kind, Room, Status};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -12,6 +14,8 @@ pub(super) struct Truth {
     pub(super) entries: Vec<(NodeId, Bytes, u64)>,
     /// How many lines of each tab it has.
     lines: Vec<u64>,
+    /// The members of each view that had a master, and whether they vote.
+    views: BTreeMap<View, Vec<(NodeId, bool)>>,
 }
 
 pub(super) struct Tab {
@@ -96,6 +100,14 @@ impl Tab {
 }
 
 impl Truth {
+    /// T1: a view has one membership. Two of them could each elect a master.
+    pub(super) fn check_view(&mut self, status: &Status) {
+        let Some(master) = status.master else { return };
+        let seats = Vec::from_iter(status.members.iter().map(|it| (it.node, it.votes)));
+        let known = self.views.entry(master.view).or_insert_with(|| seats.clone());
+        assert_eq!(*known, seats, "T1: tabs have different members under {master}");
+    }
+
     /// C3: all tabs get the same entries, and each line is there once, after the earlier ones.
     fn check(&mut self, index: u64, entry: (NodeId, Bytes, u64)) {
         if let Some(known) = self.entries.get(usize::try_from(index).expect("it is small")) {

@@ -89,6 +89,23 @@ impl World {
         self.kill(tab);
     }
 
+    /// The page ends before its links have sent their last packets. The gateway relays the
+    /// farewell, which may overtake those, or come after the links have ended.
+    pub(super) fn hide(&mut self, tab: usize) {
+        self.trace(format_args!("tab {tab} says farewell through the gateway"));
+        let (end, farewell) = (self.now + self.random.below(self.delay), &self.tabs[tab].farewell);
+        let farewell = farewell.clone();
+        self.agenda.retain(|(at, _), (_, happening)| {
+            *at < end || !matches!(happening, Happening::Packet(from, _) if *from == tab)
+        });
+        for to in self.living().into_iter().filter(|it| *it != tab) {
+            let most = self.random.pick(&[5, 300]) * MS;
+            let at = self.now + self.random.below(most);
+            self.schedule(at, to, Happening::Packet(tab, farewell.clone()));
+        }
+        self.kill(tab);
+    }
+
     pub(super) fn kill(&mut self, tab: usize) {
         self.trace(format_args!("tab {tab} is gone"));
         self.tabs[tab].is_gone = true;
@@ -315,6 +332,9 @@ impl World {
         let tab = &mut self.tabs[at];
         let (status, alarm) = (tab.room.status(now), tab.room.next_timeout().nanos() + tab.lag);
         let before = std::mem::replace(&mut tab.status, status);
+        if before != tab.status {
+            self.truth.check_view(&tab.status);
+        }
         self.totals.returns +=
             u64::from(tab.status.members.is_empty() && !before.members.is_empty());
         if alarm < tab.alarm || tab.alarm <= self.now {

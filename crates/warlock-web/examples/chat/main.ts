@@ -10,6 +10,9 @@ const LINES_MAX = 2000;
 /** Every change of the members has an election, which is not worth a message. */
 const QUIET_MS = 300;
 
+/** Whether the next frame scrolls to the last line, if lines have come since the last one. */
+let follows: boolean | undefined;
+
 if (location.hash) void enter(() => Room.join(location.href));
 else byId('open').hidden = false;
 onhashchange = () => location.reload();
@@ -43,6 +46,11 @@ function chat(room: Room): void {
   let [waiting, timer] = [0, 0];
   const showCounts = () => {
     byId('length').textContent = count(room.length, 'line');
+    const shown = byId('lines').childElementCount;
+    byId('older').textContent =
+      shown > 0 && shown < room.length
+        ? `Only the last ${shown.toLocaleString('en')} lines are shown.`
+        : '';
     byId('waiting').textContent = waiting > 0 ? `${count(waiting, 'line')} not decided yet` : '';
   };
   showCounts();
@@ -74,11 +82,21 @@ function showLine(text: string, from: number, isOwn: boolean): void {
   const [lines, line, author] = [byId('lines'), element('li', ''), element('b', `Tab ${from}`)];
   author.classList.toggle('own', isOwn);
   line.append(author, element('bdi', text));
+  followLines(lines, isOwn);
   lines.append(line);
   if (lines.childElementCount > LINES_MAX) lines.firstElementChild!.remove();
-  requestAnimationFrame(
-    () => line === lines.lastElementChild && (lines.scrollTop = lines.scrollHeight),
-  );
+}
+
+/** Shows the new lines in the next frame, unless the reader has scrolled up. */
+function followLines(lines: HTMLElement, isOwn: boolean): void {
+  if (follows === undefined) {
+    follows = lines.scrollTop + lines.clientHeight >= lines.scrollHeight - 4;
+    requestAnimationFrame(() => {
+      if (follows) lines.scrollTop = lines.scrollHeight;
+      follows = undefined;
+    });
+  }
+  follows ||= isOwn;
 }
 
 function showStatus({ phase, reason, members, ballot, survives }: Status): void {

@@ -1,6 +1,7 @@
 /** A queue for office hours. Start it with `scripts/example queue`. */
 
 import { register } from 'warlock-web/app';
+import { once, showRows } from '../page.js';
 import { init, operations, type Queue, type Ticket } from './queue.js';
 
 const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
@@ -20,12 +21,11 @@ app.on('disconnect', ({ code }) => {
 });
 onbeforeunload = (event) => (unsaved > 0 && !app.isConnected ? event.preventDefault() : undefined);
 
-byId('join').onsubmit = (event) => {
-  event.preventDefault();
+byId('join').onsubmit = once(() => {
   const value = (id: string) => byId<HTMLInputElement>(id).value;
   report(app.call('join', { id: device, name: value('name'), question: value('question') }));
-};
-byId('next').onclick = () => report(app.call('next', app.state.current?.id ?? null));
+});
+byId('next').onclick = once(() => report(app.call('next', app.state.current?.id ?? null)));
 
 function render({ current, waiting }: Queue): void {
   const place = waiting.findIndex((ticket) => ticket.id === device) + 1;
@@ -34,19 +34,21 @@ function render({ current, waiting }: Queue): void {
   byId('place').textContent = place > 0 ? `You are number ${place}.` : 'It is your turn.';
   byId('current').replaceChildren(...(current ? describe(current) : ['Nobody']));
   byId('next').textContent = current && waiting.length === 0 ? 'Finish' : 'Call the next';
-  byId<HTMLButtonElement>('next').disabled = !current && waiting.length === 0;
+  // A button that is `disabled` would lose the focus.
+  byId('next').ariaDisabled = `${!current && waiting.length === 0}`;
   byId('empty').hidden = waiting.length > 0;
-  byId('waiting').replaceChildren(...waiting.map(row));
+  const keys = waiting.map((ticket) => JSON.stringify(ticket));
+  showRows(byId('waiting'), keys, (_, place) => row(waiting[place]!));
+  document.querySelectorAll('#waiting b').forEach((it, place) => (it.textContent = `${place + 1}`));
 }
 
-function row(ticket: Ticket, index: number): HTMLElement {
+function row(ticket: Ticket): HTMLElement {
   const template = byId<HTMLTemplateElement>('entry').content.firstElementChild!;
   const item = template.cloneNode(true) as HTMLElement;
   item.classList.toggle('own', ticket.id === device);
-  item.querySelector('b')!.textContent = `${index + 1}`;
   item.querySelector('span')!.replaceChildren(...describe(ticket));
   item.querySelector('button')!.hidden = ticket.id !== device;
-  item.querySelector('button')!.onclick = () => report(app.call('leave', device));
+  item.querySelector('button')!.onclick = once(() => report(app.call('leave', device)));
   return item;
 }
 

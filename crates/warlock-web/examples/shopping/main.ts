@@ -1,6 +1,7 @@
 /** A shopping list with a counter and a note. Start it with `scripts/example shopping`. */
 
 import { connect } from 'warlock-web';
+import { once, showRows } from '../page.js';
 import { bind } from './binding.js';
 import { Note } from './note.js';
 
@@ -19,26 +20,29 @@ async function start(): Promise<void> {
     const unsaved = items.unsaved + guests.unsaved + Number(!note.isSaved);
     const { peers } = warlock.objects;
     const saving = unsaved === 0 ? 'Saved' : `${unsaved} unsaved`;
-    const parts = [items.isOnline ? saving : `Offline, ${saving.toLowerCase()}`];
+    const broken = [items, guests].find(({ error }) => error);
+    const state = items.isOnline ? saving : `Offline, ${saving.toLowerCase()}`;
+    const parts = [broken ? `Cannot use ${broken.name}: ${broken.error!.detail}` : state];
     if (peers > 0) parts.push(`${peers} other ${peers === 1 ? 'tab' : 'tabs'}`);
     byId('status').textContent = parts.join(', ');
-    byId('status').classList.toggle('offline', !items.isOnline);
+    byId('status').classList.toggle('offline', !items.isOnline || !!broken);
   };
   const row = (item: string) => {
     const template = byId<HTMLTemplateElement>('entry').content.firstElementChild!;
     const element = template.cloneNode(true) as HTMLElement;
     // What people type goes into `textContent`, so it never becomes markup.
     element.querySelector('span')!.textContent = item;
-    element.querySelector('button')!.onclick = () => items.remove(item);
+    element.querySelector('button')!.onclick = once(() => items.remove(item));
     return element;
   };
   items.onChange(() => {
-    byId('items').replaceChildren(...items.values().map(row));
+    showRows(byId('items'), items.values(), row);
     byId('empty').hidden = items.size > 0;
   });
   guests.onChange(() => {
-    byId('guests').textContent = `${guests.bigValue}`;
-    byId<HTMLButtonElement>('fewer').disabled = guests.bigValue <= 0n;
+    byId('guests').textContent = guests.error ? '?' : `${guests.bigValue}`;
+    // A button that is `disabled` would lose the focus.
+    byId('fewer').ariaDisabled = `${guests.bigValue <= 0n}`;
   });
   for (const object of [items, guests]) {
     object.onChange(showStatus);
@@ -51,8 +55,8 @@ async function start(): Promise<void> {
     if (input.value.trim()) items.add(input.value.trim());
     input.value = '';
   };
-  byId('more').onclick = () => guests.increment();
-  byId('fewer').onclick = () => guests.decrement();
+  byId('more').onclick = () => guests.error ?? guests.increment();
+  byId('fewer').onclick = () => guests.bigValue > 0n && guests.decrement();
 
   note.onChange = showStatus;
   note.onRefusal = fail;

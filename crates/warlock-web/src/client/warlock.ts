@@ -32,7 +32,7 @@ export interface Options extends Login, LoginFiles, ObjectsOptions {
   hedge?: number;
   /**
    * Whether to learn the other gateways from the given ones. It is on by default if none is given.
-   * Turn it off behind a proxy.
+   * A browser remembers them for the next visit. Turn it off behind a proxy.
    */
   discover?: boolean;
 }
@@ -298,6 +298,8 @@ export class Warlock {
 
   async #start(discover: boolean): Promise<void> {
     const known = this.#storage((storage, place) => storage.getItem(place));
+    const gateways = this.#storage((storage, place) => storage.getItem(`${place} gateways`));
+    if (discover && gateways) this.http.nodes.learn(gateways.split(' '));
     const timeoutMs = typeof known === 'string' ? OFFLINE_START_MS : this.http.timeoutMs;
     try {
       await this.#greet(discover, timeoutMs);
@@ -315,7 +317,10 @@ export class Warlock {
     const { gateways, prefix } = await this.http.send({ ...request, timeoutMs, isHarmless: true });
     this.http.nodes.learn((gateways as string[] | undefined) ?? []);
     this.#prefix = (prefix as string | undefined) ?? '';
-    this.#storage((storage, place) => storage.setItem(place, this.#prefix));
+    this.#storage((storage, place) => {
+      storage.setItem(place, this.#prefix);
+      if (discover) storage.setItem(`${place} gateways`, this.http.nodes.all.join(' '));
+    });
   }
 
   async #discover(): Promise<void> {

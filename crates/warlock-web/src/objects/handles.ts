@@ -37,7 +37,7 @@ abstract class Handle {
 
   /**
    * Why the object is not online though the cluster answers, such as `NOPERM`. While it is a
-   * permanent refusal, a change throws it.
+   * permanent refusal, a change throws it. With `WRONGTYPE`, the value is 0 or empty.
    */
   get error(): WarlockError | undefined {
     return this.hold.shared.refusal ?? this.hold.mismatch();

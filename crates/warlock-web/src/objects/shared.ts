@@ -55,8 +55,9 @@ export class Shared {
     private readonly host: Host,
   ) {}
 
-  /** The value that the page sees. */
+  /** The value that the page sees. It is empty while the key holds no object. */
   get view(): Replica {
+    if (this.refusal?.code === 'WRONGTYPE') return new Replica();
     if (!this.#view) {
       this.#view = new Replica(this.confirmed);
       for (const { client, serial, op } of this.pending.entries)

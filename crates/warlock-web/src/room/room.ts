@@ -15,8 +15,8 @@ import { statusOf, type Status } from './status.js';
 /** How long the farewell gets to leave, before the links are closed. */
 const FAREWELL_MS = 200;
 
-/** How long it gets in a page that closes, which cannot wait for a timer. */
-const HIDING_MS = 50;
+/** How long a farewell through the gateway waits for the last packets, which it would cut off. */
+const OVERTAKING_MS = 100;
 
 /** How long a gateway may be silent before the next one is asked too. */
 const HEDGE_MS = 1000;
@@ -57,9 +57,10 @@ const OPTIONS = 'user password token timeout iceServers snapshots';
 
 /**
  * A log that browser tabs replicate in memory. It ends when its last member leaves or half of its
- * voters crash at once. It can also end if half of them close at the same moment while several
- * others stay, or if one of two closes just as a third gets or loses its vote. A tab that was
- * removed joins again by itself, with its `id` and its waiting entries.
+ * voters crash at once. It can also end if half of them close at the same moment while three or
+ * more stay, or if one of two closes just as a third gets or loses its vote. A tab that was removed
+ * joins again by itself, with its `id` and its waiting entries. A page that returns from the
+ * browser's back/forward cache has left its room, so it is loaded again.
  *
  * The bundler must follow `new URL(..., import.meta.url)` to the worker and to `room.wasm`. Vite 6
  * needs `optimizeDeps: { exclude: ['warlock-web'] }`, and `build: { target: 'es2022' }` for an
@@ -82,13 +83,15 @@ export class Room {
   readonly #own = randomId();
   readonly #worker = new Worker(new URL('./worker.js', import.meta.url), { type: 'module' });
   readonly #log: Log;
+  readonly #signals: Signals;
   readonly #links: Links;
   readonly #server: ServerLink | undefined;
   readonly #listeners = new Listeners<Status>();
   readonly #joined = new Deferred<void>();
   #status: Status = statusOf({ phase: 'joining', members: [] } as unknown as View, this.#own);
   #author = 0;
-  #farewell: Uint8Array<ArrayBuffer> | undefined;
+  #sayFarewell: (() => void) | undefined;
+  #turns = Promise.resolve();
 
   private constructor(
     private readonly http: Http,
@@ -104,24 +107,28 @@ export class Room {
       received: (peer, bytes) => post({ kind: 'packet', peer, bytes }),
       closed: (peer) => post({ kind: 'closed', peer }),
     };
-    const signals = new Signals(http, channel, own, keys.signals, {
+    this.#signals = new Signals(http, channel, own, keys.signals, {
       opened: () => this.#links.review(),
       received: (from, message) => this.#status.error ?? this.#links.hear(from, message),
+      left: (from, packet) => void pause(OVERTAKING_MS).then(() => events.received(from, packet)),
       refused: (error) => this.#joined.reject(error),
     });
     this.link = linkOf(invitation);
     this.#log = new Log(keys.entries, snapshots, { post, fail: (error) => void this.#end(error) });
-    this.#links = new Links(own, { iceServers }, signals, events);
+    this.#links = new Links(own, { iceServers }, this.#signals, events);
     if (invitation.server) {
       const path = `/v1/rooms/${encodeURIComponent(channel)}`;
       const url = invitation.server.replace('http', 'ws') + path;
       this.#server = new ServerLink(http, url, ServerLink.greeting(keys.links, own), events);
     }
     this.#worker.onmessage = ({ data }: MessageEvent<Output[]>) =>
-      data.forEach((it) => this.#take(it));
+      (this.#turns = this.#turns.then(() => this.#takeTurn(data)).catch(reportError));
     this.#worker.onerror = () =>
       this.#take({ kind: 'failed', reason: 'its worker cannot be loaded' });
-    addEventListener('pagehide', this.#hide);
+    // Firefox aborts one script of a tab that closes, at any point. The other listener then runs.
+    for (const hide of [() => this.#hide(), () => this.#hide()]) {
+      addEventListener('pagehide', hide, { signal: http.closing.signal });
+    }
   }
 
   /** Opens a new room. A page that a gateway serves needs no URL. */
@@ -266,14 +273,28 @@ export class Room {
     return this.#end(new WarlockError('closed', 'this tab has left the room'));
   }
 
-  #take(output: Output): void {
+  /** A page that closes cannot encrypt, so nothing is carried out before its farewell is ready. */
+  async #takeTurn(outputs: Output[]): Promise<void> {
+    for (const output of outputs) {
+      if (output.kind !== 'farewell') {
+        this.#take(output);
+        continue;
+      }
+      const relay = await this.#signals.prepareFarewell(output.bytes);
+      this.#sayFarewell = () => {
+        this.#links.sendToAll(output.bytes);
+        this.#server?.send(output.bytes);
+        relay();
+      };
+    }
+  }
+
+  #take(output: Exclude<Output, { kind: 'farewell' }>): void {
     // After the farewell, nothing that the core does may be seen.
     if (this.#status.error) return;
     if (output.kind === 'send') {
       if (output.peer === this.#server?.peer) this.#server.send(output.bytes);
       else this.#links.send(output.peer, output.bytes);
-    } else if (output.kind === 'farewell') {
-      this.#farewell = output.bytes;
     } else if (output.kind === 'view') {
       this.#show(output.view);
     } else if (output.kind === 'tick') {
@@ -322,21 +343,19 @@ export class Room {
         );
   }
 
-  /** Another thread sends the farewell, and the process may end as soon as this handler returns. */
-  readonly #hide = () => {
+  /** This peer never votes again. A page that comes back must therefore start anew. */
+  #hide(): void {
+    if (this.#status.error) this.#sayFarewell?.();
     void this.close();
-    const until = performance.now() + HIDING_MS;
-    while (performance.now() < until);
-  };
+    addEventListener('pageshow', () => location.reload(), { once: true });
+  }
 
   async #end(error: WarlockError): Promise<void> {
     if (this.#status.error) return;
     const reason = error.code === 'closed' ? 'This tab has left the room.' : error.message;
     this.#status = { ...this.#status, phase: 'closed', ballot: null, reason, error };
-    if (this.#farewell) this.#links.sendToAll(this.#farewell);
-    if (this.#farewell) this.#server?.send(this.#farewell);
+    this.#sayFarewell?.();
     this.#worker.terminate();
-    removeEventListener('pagehide', this.#hide);
     this.#log.stop(error);
     this.#joined.reject(error);
     this.#listeners.emit(this.#status);

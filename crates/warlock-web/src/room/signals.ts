@@ -14,6 +14,7 @@ export type Message = { kind: 'knock' | 'here' } | ({ kind: 'signal'; link: stri
 export interface SignalEvents {
   opened(): void;
   received(from: string, message: Message): void;
+  left(from: string, farewell: Uint8Array<ArrayBuffer>): void;
   refused(error: WarlockError): void;
 }
 
@@ -59,12 +60,22 @@ export class Signals {
     });
   }
 
+  /**
+   * Encrypts the last packet of this tab, and returns a function that sends it to all at once.
+   * WebRTC ends with the page, but the browser's network process delivers what a WebSocket took.
+   */
+  async prepareFarewell(packet: Uint8Array): Promise<() => void> {
+    const plain = utf8(JSON.stringify({ farewell: toBase64(packet), from: this.own }));
+    const data = toBase64(await this.cipher.seal(this.channel, plain));
+    return () => this.#socket.send({ type: 'publish', topic: this.channel, data });
+  }
+
   async #take(topic: string, data: string): Promise<void> {
     const plain = await this.cipher.open(topic, fromBase64(data));
     const message: unknown = plain && JSON.parse(new TextDecoder().decode(plain));
-    const from = isRecord(message) ? message['from'] : undefined;
-    if (typeof from === 'string' && /^[0-9a-f]{16}$/.test(from) && from !== this.own) {
-      this.events.received(from, message as Message);
-    }
+    const { from, farewell } = isRecord(message) ? message : {};
+    if (typeof from !== 'string' || !/^[0-9a-f]{16}$/.test(from) || from === this.own) return;
+    if (typeof farewell === 'string') this.events.left(from, fromBase64(farewell));
+    else this.events.received(from, message as Message);
   }
 }
