@@ -8,8 +8,8 @@
 #   scripts/python.sh --install           installs all that the other forms need from the network
 #   scripts/python.sh --record COMMIT     records a release: see docs/internals/releases.md
 #
-# WARLOCKD names the program to test; the default is a debug build. The tests need Node 20, because
-# they run the fault scenarios against the TypeScript client too.
+# WARLOCKD names the program to test; the default is a debug build. The tests need Node 20, Go and
+# a JDK, because they run the fault scenarios against the clients in those languages too.
 set -o errexit -o nounset -o pipefail
 case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -84,6 +84,7 @@ run_tests() { # the tests to repeat with the oldest redis-py, options of pytest.
     fi
     build_warlockd
     build_web_package
+    scripts/go-java.sh --build
     wheel
     pytest "${@:2}"
     if (($# > 1)); then return; fi

@@ -27,6 +27,7 @@ add_linters() {
     add work "lint the web package" scripts/web.sh --lint
     add work "lint the console" scripts/console.sh --lint
     add work "lint Python" scripts/python.sh
+    add work "lint Go and Java" scripts/go-java.sh
     add work "lint the workflows" lint_workflows
     add work "lint the chart" lint_chart
     add work "check the dependencies" scripts/stages/dependencies.sh

@@ -275,7 +275,8 @@ fn every_directory_of_crates_is_a_member() {
         let name = entry.expect("an entry can be read").file_name().into_string();
         let name = name.expect("crate names are UTF-8");
         let has = |manifest: &str| root().join("crates").join(&name).join(manifest).is_file();
-        let is_other = name == "README.md" || has("package.json") || has("pyproject.toml");
+        let manifests = ["package.json", "pyproject.toml", "go.mod", "pom.xml"];
+        let is_other = name == "README.md" || manifests.into_iter().any(has);
         if !members.contains(&name) && !is_other {
             findings.add(format!("crates/{name}"), "add it to the workspace, or delete it");
         }

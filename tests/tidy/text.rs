@@ -45,6 +45,7 @@ const WAITING_HARNESS: [&str; 2] = ["tests/src/", "tests/support/src/"];
 /// What is written by hand and read line by line.
 fn is_source(file: &SourceFile) -> bool {
     matches!(file.extension(), "rs" | "toml" | "sh" | "py" | "js" | "ts" | "txt" | "service")
+        || matches!(file.extension(), "go" | "java")
         || file.path.starts_with("scripts/")
         || file.path.starts_with(".ci/")
 }

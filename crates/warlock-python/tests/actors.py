@@ -22,6 +22,7 @@ An action without a result prints ok. A failure prints lost, denied, unknown, or
 """
 
 import json
+import os
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -29,18 +30,34 @@ from typing import Any
 
 from harness import ADMIN, IS_FULL, ROOT, WARLOCKD
 from harness.child import Child
-from harness.waiting import eventually
+from harness.waiting import PATIENCE, eventually
+
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+GO_PROGRAMS = TARGET / "go/programs"
+# A race ends the program, so no test can pass over it.
+os.environ["GORACE"] = "halt_on_error=1 atexit_sleep_ms=0"
+# With these options, Java starts quickly, and adds no threads of its own later.
+JAVA = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
+JAVA += ["-XX:-UseDynamicNumberOfCompilerThreads", "-cp", str(TARGET / "java")]
 
 FORKING = ["threads", "gevent", *(["eventlet"] if IS_FULL else [])]
 PROGRAMS: dict[str, list[object]] = {
     "rust": [WARLOCKD.with_name("warlock-actor")],
     "node": ["node", ROOT / "crates/warlock-web/tests/actor.js"],
+    "go": [GO_PROGRAMS / "actor"],
+    "java": [*JAVA, "warlock.Actor"],
     **{
         it: [sys.executable, Path(__file__).with_name("actor.py"), it]
         for it in [*FORKING, "asyncio"]
     },
 }
 CLIENTS = [*PROGRAMS, "admin"]
+GATEWAY_OFFSET = 300
+TTL = 24
+
+
+def port_of(client: str, node: int) -> int:
+    return node + GATEWAY_OFFSET if client == "node" else node
 
 
 class Actor:
@@ -49,7 +66,10 @@ class Actor:
     child: Child
 
     def __init__(self, client: str, settings: dict[str, Any], wrapper: list[object]) -> None:
-        self.client, self.name, self.settings = client, settings["name"], settings
+        # A guarded command in Rust waits half of this for a node that hangs.
+        timeout = PATIENCE // 3 if client == "rust" else PATIENCE
+        usual = {"ttl": TTL, "timeout": timeout, "max_hold": None, "discover": False}
+        self.client, self.name, self.settings = client, settings["name"], usual | settings
         self._wrapper = wrapper
         self._start()
 
@@ -78,6 +98,8 @@ class Actor:
         eventually(lambda: self.ask("held") == "false")
 
     def threads(self) -> int:
+        if self.client == "go":
+            return int(self.ask("goroutines"))  # Its runtime keeps idle threads for ever.
         return len([*Path(f"/proc/{self.child.process.pid}/task").iterdir()])
 
     def _start(self) -> None:

@@ -12,18 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from actors import CLIENTS, FORKING, PROGRAMS, Actor, Admin
+from actors import CLIENTS, FORKING, PROGRAMS, TTL, Actor, Admin, port_of
 from harness import IS_FULL
 from harness.cluster import STEADY, Cluster, frozen
 from harness.relay import Relay
 from harness.waiting import PATIENCE, eventually
-
-GATEWAY_OFFSET = 300
-TTL = 24
-
-
-def port_of(client: str, node: int) -> int:
-    return node + GATEWAY_OFFSET if client == "node" else node
 
 
 class Stage:
@@ -38,12 +31,7 @@ class Stage:
         if not (file := settings.pop("credentials", self._folder / name)).exists():
             add_user(self.cluster, name)
             file.write_text(f"user = {name}\npassword = {name}\n")
-        # A guarded command in Rust waits half of this for a node that hangs.
-        timeout = PATIENCE // 3 if client == "rust" else PATIENCE
-        usual = {"ttl": TTL, "timeout": timeout, "max_hold": None, "discover": False}
-        settings = (
-            usual | settings | {"name": name, "addresses": addresses, "credentials": str(file)}
-        )
+        settings |= {"name": name, "addresses": addresses, "credentials": str(file)}
         actor = (Admin if client == "admin" else Actor)(client, settings, self.wrapper)
         self._stack.callback(actor.stop)
         return actor

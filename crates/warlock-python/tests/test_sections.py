@@ -59,7 +59,15 @@ def test_a_failed_commit_names_its_outcome(
     cluster.await_free(name)
 
 
-@pytest.mark.parametrize("file", ["client/src/command.rs", "web/src/client/commands.ts"])
+@pytest.mark.parametrize(
+    "file",
+    [
+        "client/src/command.rs",
+        "web/src/client/commands.ts",
+        "go/command.go",
+        "java/src/main/java/warlock/Words.java",
+    ],
+)
 def test_all_clients_know_the_same_reads(file: str) -> None:
     """A test of the Rust client compares its list with the command table."""
     [words] = re.findall(r"bitcount[^;]*?zunion", (ROOT / f"crates/warlock-{file}").read_text())

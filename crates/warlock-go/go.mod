@@ -1,0 +1,3 @@
+module warlock.example/warlock
+
+go 1.19

@@ -1,0 +1,120 @@
+package warlock
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+)
+
+const (
+	bulkBytesMax = 512 << 20
+	nestingMax   = 1024
+)
+
+var errProtocol = errors.New("it does not speak the Redis protocol: use the client port")
+
+// Reply is the result of a command.
+type Reply struct{ value any }
+
+// IsNil tells whether there is no value, as for a missing key.
+func (r Reply) IsNil() bool { return r.value == nil }
+
+// String returns a string as it is, a number in decimal, and nil as the empty string.
+func (r Reply) String() string {
+	if r.value == nil {
+		return ""
+	}
+	return fmt.Sprint(r.value)
+}
+
+// Int returns a number, or the number in a string. Nil counts as 0, as it does for INCR.
+func (r Reply) Int() (int64, error) {
+	if r.value == nil {
+		return 0, nil
+	}
+	return strconv.ParseInt(r.String(), 10, 64)
+}
+
+// List returns the elements of an array, and nil for any other reply. A map has its keys and values
+// in turn.
+func (r Reply) List() (elements []Reply) {
+	for _, value := range list(r.value) {
+		elements = append(elements, Reply{value})
+	}
+	return elements
+}
+
+// readReply returns nil, a string, an int64, a ServerError, or a slice of these.
+func readReply(input *bufio.Reader, depth int) (any, error) {
+	line, err := input.ReadSlice('\n')
+	if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+		return nil, err
+	}
+	if len(line) < 3 || !bytes.HasSuffix(line, []byte("\r\n")) || depth > nestingMax {
+		return nil, errProtocol
+	}
+	kind, rest := line[0], string(line[1:len(line)-2])
+	switch kind {
+	case '+':
+		return rest, nil
+	case '-':
+		return ServerError(rest), nil
+	}
+	number, err := strconv.ParseInt(rest, 10, 64)
+	switch {
+	case err != nil || !strings.ContainsRune(":$*", rune(kind)):
+		return nil, errProtocol
+	case kind == ':':
+		return number, nil
+	case number < 0:
+		return nil, nil
+	case number > bulkBytesMax:
+		return nil, errProtocol
+	case kind == '$':
+		// Memory grows with what arrives, and not with what is announced.
+		var text bytes.Buffer
+		if _, err := io.CopyN(&text, input, number+2); err != nil {
+			return nil, err
+		}
+		return string(text.Bytes()[:number]), nil
+	}
+	elements := []any{}
+	for ; number > 0; number-- {
+		element, err := readReply(input, depth+1)
+		if err != nil {
+			return nil, err
+		}
+		elements = append(elements, element)
+	}
+	return elements, nil
+}
+
+// The next functions return the zero value for a reply of another type.
+
+func list(reply any) []any {
+	elements, _ := reply.([]any)
+	return elements
+}
+
+func text(reply any) string {
+	value, _ := reply.(string)
+	return value
+}
+
+func integer(reply any) int64 {
+	value, _ := reply.(int64)
+	return value
+}
+
+func field(reply any, name string) any {
+	for pairs := list(reply); len(pairs) >= 2; pairs = pairs[2:] {
+		if text(pairs[0]) == name {
+			return pairs[1]
+		}
+	}
+	return nil
+}

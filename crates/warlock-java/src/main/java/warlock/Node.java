@@ -1,0 +1,34 @@
+package warlock;
+
+import java.util.Optional;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** The address of a node, as it was given or learned. */
+record Node(String host, int port) {
+    private static final Pattern ADDRESS =
+            Pattern.compile("(?:\\[([\\w:.%]+)]|([\\w.-]+)):([1-9]\\d{0,4})");
+
+    /** Empty for anything but host:port. */
+    static Optional<Node> parse(String address) {
+        Matcher parts = ADDRESS.matcher(address);
+        if (!parts.matches() || Integer.parseInt(parts.group(3)) > 65_535) {
+            return Optional.empty();
+        }
+        String host = parts.group(parts.group(1) == null ? 2 : 1);
+        return Optional.of(new Node(host, Integer.parseInt(parts.group(3))));
+    }
+
+    boolean isLoopback() {
+        return host.matches("localhost|::1|127(\\.\\d+){3}");
+    }
+
+    boolean isUnspecified() {
+        return host.equals("0.0.0.0") || host.equals("::");
+    }
+
+    @Override
+    public String toString() {
+        return (host.contains(":") ? "[" + host + "]" : host) + ":" + port;
+    }
+}
