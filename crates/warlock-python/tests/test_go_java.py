@@ -134,7 +134,9 @@ def test_five_languages_count_under_one_lock(stack: ExitStack, tmp_path: Path) -
     cluster = stack.enter_context(Cluster())
     root, file = tmp_path / "root", tmp_path / "app"
     login = ("--timeout", PATIENCE, "--credentials", root)
-    first = cluster.master()
+    # Rust needs most of its timeout to leave a frozen node, so it begins at a follower.
+    nodes = dict.fromkeys(["go", "java", "threads", "node"], cluster.master())
+    nodes["rust"] = cluster.follower()
     cluster.admin("--timeout", PATIENCE, "secure", "init", "--out", root)
     cluster.admin(*login, "user", "add", "app", "--prefix", "app:", "--out", file)
     cluster.admin(*login, "secure", "enforce", "--force")
@@ -167,8 +169,8 @@ def test_five_languages_count_under_one_lock(stack: ExitStack, tmp_path: Path) -
 
         eventually(have_counted)
 
-    counts: dict[str, list[int]] = {it: [] for it in ["go", "java", "threads", "node", "rust"]}
-    actors = {it: start(it, f"127.0.0.1:{port_of(it, first)}", file, stack) for it in counts}
+    counts: dict[str, list[int]] = {it: [] for it in nodes}
+    actors = {it: start(it, f"127.0.0.1:{port_of(it, nodes[it])}", file, stack) for it in counts}
     is_over = threading.Event()
     with ThreadPoolExecutor(len(counts)) as pool:
         jobs = [pool.submit(count, it) for it in counts]
