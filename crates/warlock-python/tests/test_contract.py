@@ -343,6 +343,8 @@ def test_right_revoked(cluster: Cluster, stage: Stage) -> None:
     for holder, waiter in pairs:
         assert waiter.ask("token") == "denied"
         assert holder.counts("denied", "lost")
+        if holder.client == "node":
+            holder.await_loss()  # It takes the lock for revoked, which must not skip the release.
         holder.ask("release")
     # A lock that its holder has let go must not be renewed for ever.
     for holder, _ in pairs:

@@ -136,13 +136,18 @@ export class Ledger {
   }
 
   /** Forgets a request. Unless it `isSettled`, whatever the cluster has of it is given back. */
-  retire({ name, owner, token, lose }: Request, isSettled: boolean): void {
-    if (!this.#requests.delete(owner)) return;
+  retire(request: Request, isSettled: boolean): void {
+    if (!this.#requests.delete(request.owner)) return;
     if (this.isForOne) this.session.limit(Number.MAX_SAFE_INTEGER);
     [this.#isTaken, this.#usedAt] = [this.#requests.size > 0, Date.now()];
     if (this.#requests.size === 0) clearInterval(this.#anchor);
-    if (!isSettled) void this.#giveBack({ names: [name], owner, token: (lose && token) ?? null });
+    if (!isSettled) this.abandon(request);
     this.#closeIfSpent();
+  }
+
+  /** Gives back, in the background, whatever the cluster has of a request. */
+  abandon({ name, owner, token, lose }: Request): void {
+    void this.#giveBack({ names: [name], owner, token: (lose && token) ?? null });
   }
 
   compare({ session, askedAt, claims }: Listing): void {

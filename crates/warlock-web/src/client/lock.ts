@@ -177,7 +177,9 @@ export class Lock {
     const wasHeld = this.isHeld;
     this.#end(RELEASED);
     try {
-      if (this.#loss !== REVOKED) await this.calls.send(this.#release, 'repeatable');
+      // A lock that its user may no longer see looks revoked, but the session still renews it.
+      if (this.#loss === REVOKED) this.ledger.abandon(this.request);
+      else await this.calls.send(this.#release, 'repeatable');
       this.ledger.retire(this.request, true);
       return wasHeld;
     } catch (error) {
