@@ -23,7 +23,7 @@ source scripts/lib/npm.bash
 readonly TESTS=tests/console SOURCES=crates/warlock-gateway/console
 readonly TOOLS=$TESTS/node_modules/.bin
 
-readonly OTHERS=(tests/harness/*.mjs benches/applications/bullmq.cjs tests/soak/clients/*.?js)
+readonly OTHERS=(tests/harness/*.mjs benches/applications/*.cjs tests/soak/clients/*.?js)
 
 lint() { # --check or --write
     $TOOLS/prettier --log-level warn --config $TESTS/package.json "$1" \

@@ -136,14 +136,18 @@ pub(crate) async fn put(channel: &Channel, key: Bytes, value: Bytes) -> Result<i
 
 /// Puts a key whose last change must have this revision. Returns the new one.
 async fn swap(channel: &Channel, key: Bytes, mod_revision: i64, value: Bytes) -> Result<i64> {
-    let compare =
-        vec![Compare { target: MOD, key: key.clone(), mod_revision, ..Compare::default() }];
+    let compare = Compare { target: MOD, key: key.clone(), mod_revision, ..Compare::default() };
+    put_if(channel, compare, key, value).await
+}
+
+/// Puts a key in a transaction whose comparison must hold. Returns the new revision.
+async fn put_if(channel: &Channel, compare: Compare, key: Bytes, value: Bytes) -> Result<i64> {
     let request_put = Some(Box::new(PutRequest { key, value, ..PutRequest::default() }));
     let success = vec![RequestOp { request_put, ..RequestOp::default() }];
-    let request = TxnRequest { compare, success, failure: Vec::new() };
+    let request = TxnRequest { compare: vec![compare], success, failure: Vec::new() };
     let reply: TxnResponse = channel.call(TXN, &request).await?;
     let header = reply.header.filter(|_| reply.succeeded);
-    header.map(|it| it.revision).ok_or_else(|| Error::new("a swap of an unchanged key has failed"))
+    header.map(|it| it.revision).ok_or_else(|| Error::new("the comparison of a put has failed"))
 }
 
 /// Has clients take and release the locks of etcd, each with a lease of its own; `name` is that of
@@ -156,9 +160,7 @@ pub fn locks_per_second(
 ) -> Result<f64> {
     let began = Instant::now();
     let contend = move |client: usize| async move {
-        let channel = Channel::open(address).await?;
-        let grant = LeaseGrantRequest { ttl: LEASE_SECONDS, id: 0 };
-        let lease = channel.call::<LeaseResponse>(LEASE_GRANT, &grant).await?.id;
+        let (channel, lease) = open_with_lease(address, LEASE_SECONDS).await?;
         let mut rounds = 0;
         while began.elapsed() < run {
             let lock = LockRequest { name: name(client, rounds).into(), lease };
@@ -171,6 +173,49 @@ pub fn locks_per_second(
     let all = async { (0..clients).map(contend).collect::<JoinSet<_>>().join_all().await };
     let rounds: usize = runtime()?.block_on(all).into_iter().sum::<Result<_>>()?;
     Ok(rounds as f64 / began.elapsed().as_secs_f64())
+}
+
+async fn open_with_lease(address: SocketAddr, ttl: i64) -> Result<(Channel, i64)> {
+    let (channel, grant) = (Channel::open(address).await?, LeaseGrantRequest { ttl, id: 0 });
+    let lease = channel.call::<LeaseResponse>(LEASE_GRANT, &grant).await?.id;
+    Ok((channel, lease))
+}
+
+/// A client that increments a counter under a lock of etcd.
+#[derive(Debug)]
+pub struct EtcdSection {
+    channel: Channel,
+    lease: i64,
+}
+
+impl EtcdSection {
+    /// Connects, and takes a lease that needs no renewal for a day.
+    pub async fn connect(address: SocketAddr) -> Result<Self> {
+        let (channel, lease) = open_with_lease(address, 86_400).await?;
+        Ok(Self { channel, lease })
+    }
+
+    /// Locks, reads, writes in a transaction if the lock is still held, and unlocks.
+    pub async fn run(&self) -> Result<()> {
+        let lock = LockRequest { name: "lock".into(), lease: self.lease };
+        let LockResponse { key, .. } = self.channel.call(LOCK, &lock).await?;
+        let value = (Self::read(&self.channel).await? + 1).to_string();
+        let is_held =
+            Compare { target: LEASE, key: key.clone(), lease: self.lease, ..Compare::default() };
+        put_if(&self.channel, is_held, "counter".into(), value.into()).await?;
+        self.channel.call::<Empty>(UNLOCK, &UnlockRequest { key }).await.map(drop)
+    }
+
+    /// The value of the counter.
+    pub fn counter(address: SocketAddr) -> Result<u64> {
+        runtime()?.block_on(async { Self::read(&Channel::open(address).await?).await })
+    }
+
+    async fn read(channel: &Channel) -> Result<u64> {
+        let request = RangeRequest { key: "counter".into(), ..RangeRequest::default() };
+        let Some(found) = range(channel, &request).await?.kvs.pop() else { return Ok(0) };
+        String::from_utf8_lossy(&found.value).parse::<u64>().context("counter")
+    }
 }
 
 /// What a member says of itself.
@@ -201,3 +246,6 @@ const LEASE_SECONDS: i64 = 60;
 
 /// The target of a comparison that means the revision of the last change.
 const MOD: i32 = 2;
+
+/// The target that means the lease of a key.
+const LEASE: i32 = 4;

@@ -11,6 +11,7 @@ pub mod cases;
 pub mod client;
 pub mod closed_loop;
 pub mod crowd;
+pub mod driver;
 pub mod environment;
 pub mod etcd_load;
 mod grpc;

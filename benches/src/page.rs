@@ -13,17 +13,24 @@ const MARKER: &str = "<!-- bench: ";
 const END: &str = "<!-- bench: end -->";
 
 /// `page` with all its regions replaced. It fails unless `report` has every case of the page, so
-/// that a page never mixes runs.
-pub fn update(page: &str, report: &Report) -> Result<String> {
+/// that the setup of a page is true of all its figures.
+///
+/// If `only` names cases, the other regions stay, and each replaced one states its own setup.
+pub fn update(page: &str, report: &Report, only: &[&str]) -> Result<String> {
+    if let Some(name) = only.iter().find(|name| !cases(page).any(|it| it == **name)) {
+        return Err(Error::new(format!("the page does not show the case {name}")));
+    }
+    let is_due = |names: &&str| only.is_empty() || names.split(' ').any(|it| only.contains(&it));
     let (mut updated, mut lines) = (String::new(), page.lines());
     while let Some(line) = lines.next() {
         let _ = writeln!(updated, "{line}");
-        let Some(names) = region(line) else { continue };
+        let Some(names) = region(line).filter(is_due) else { continue };
         if lines.find(|line| line.starts_with(MARKER)) != Some(END) {
             return Err(Error::new(format!("the region {line} lacks its {END}")));
         }
         let text = if names == "setup" { setup(report) } else { tables(names, report)? };
-        let _ = write!(updated, "\n{text}{END}\n");
+        let own_setup = if only.is_empty() { String::new() } else { setup(report) };
+        let _ = write!(updated, "\n{text}{own_setup}{END}\n");
     }
     Ok(updated)
 }
@@ -133,6 +140,12 @@ pub fn csv(report: &Report) -> String {
     text
 }
 
+/// The lines of `earlier` for other cases than those of `only`, after all figures of `report`.
+pub fn merge_csv(earlier: &str, report: &Report, only: &[&str]) -> String {
+    let stays = |line: &&str| !line.split_once(',').is_some_and(|it| only.contains(&it.0));
+    earlier.lines().skip(1).filter(stays).fold(csv(report), |text, line| text + line + "\n")
+}
+
 const CSV_HEADER: &str =
     "case,measurement,median,min,max,unit,p50_us,p99_us,master_cpu_us,details,build,method";
 
@@ -179,8 +192,8 @@ mod tests {
              | load | ratio |\n|---|---|\n| TLS | 0.90x |\n\n\
              | measurement | result | details |\n|---|---|---|\n| CPU | 1.5 % | of \"one\" |\n\n\
              <!-- bench: end -->\nafter\n";
-        assert_eq!(update(PAGE, &report()).unwrap(), expected);
-        assert_eq!(update(expected, &report()).unwrap(), expected);
+        assert_eq!(update(PAGE, &report(), &[]).unwrap(), expected);
+        assert_eq!(update(expected, &report(), &[]).unwrap(), expected);
         assert_eq!(cases(PAGE).collect::<Vec<_>>(), ["set", "idle"]);
     }
 
@@ -196,11 +209,22 @@ mod tests {
     }
 
     #[test]
+    fn named_cases_state_their_setup_and_leave_the_others_alone() {
+        let others = format!("{MARKER}setup -->\nold\n{END}\n{MARKER}disk -->\nold\n{END}\n");
+        let updated = update(&format!("{PAGE}{others}"), &report(), &["set"]).unwrap();
+        let own = updated.strip_suffix(&others).unwrap();
+        assert!(own.contains("| SET | 20,000 |") && own.contains("- Method: m\n"), "{own}");
+        assert!(update(PAGE, &report(), &["disk"]).is_err());
+        let earlier = format!("{CSV_HEADER}\nset,old\nset-alone,old\n");
+        assert_eq!(merge_csv(&earlier, &report(), &["set"]), csv(&report()) + "set-alone,old\n");
+    }
+
+    #[test]
     fn a_page_is_written_from_one_complete_run_or_not_at_all() {
         let mut failed = report();
         failed.bars.push(Bar::failed("idle", &Error::new("no server")));
-        assert!(update(PAGE, &failed).is_err());
-        assert!(update(&PAGE.replace("idle", "disk"), &report()).is_err());
-        assert!(update(&PAGE.replace(END, "<!-- bench: idle -->"), &report()).is_err());
+        assert!(update(PAGE, &failed, &[]).is_err());
+        assert!(update(&PAGE.replace("idle", "disk"), &report(), &[]).is_err());
+        assert!(update(&PAGE.replace(END, "<!-- bench: idle -->"), &report(), &[]).is_err());
     }
 }

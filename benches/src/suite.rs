@@ -147,6 +147,7 @@ impl Suite {
             Case::Gateway => self.measure_gateway(),
             Case::Registry => self.measure_registry(),
             Case::Distance => self.measure_distance(),
+            Case::Section => self.section(),
             Case::AgainstReplicatedValkey => self.against_replicated_valkey(),
             Case::AgainstZookeeper => self.against_zookeeper(),
             Case::AgainstValkey => self.against_valkey(),

@@ -28,8 +28,8 @@ struct Arguments {
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: Option<u64>,
     /// Write the tables into this Markdown page, and run the cases that it shows.
-    /// Beside it go all figures as CSV and the plot as SVG.
-    #[arg(long, value_name = "FILE", conflicts_with = "cases")]
+    /// Beside it go all figures as CSV and the plot as SVG. With cases, only their figures change.
+    #[arg(long, value_name = "FILE")]
     page: Option<PathBuf>,
     /// Write the report as JSON to this file too, after each case.
     #[arg(long)]
@@ -41,7 +41,7 @@ struct Arguments {
     #[arg(long)]
     check: bool,
     /// Measure nothing: print the short table of a report saved with --json, or write its --page.
-    #[arg(long, value_name = "FILE", conflicts_with = "cases")]
+    #[arg(long, value_name = "FILE")]
     render: Option<PathBuf>,
     /// The server to measure [default: the one built next to this program].
     #[arg(long)]
@@ -69,11 +69,14 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> Result<ExitCode> {
+    let only: Vec<&str> = arguments.cases.iter().map(|case| case.name()).collect();
     if let Some(path) = arguments.render {
         let report = read_report(&path)?;
         match arguments.page {
-            Some(page) => write_page(&page, &report)?,
-            None => io::stdout().write_all(report.to_short_markdown().as_bytes())?,
+            Some(page) => write_page(&page, report, &only)?,
+            None => {
+                io::stdout().write_all(of_cases(report, &only).to_short_markdown().as_bytes())?;
+            }
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -92,14 +95,14 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         settings.plan.run = Duration::from_secs(seconds);
     }
     let cases = match &arguments.page {
+        _ if !only.is_empty() => arguments.cases,
         Some(page) => cases_of(page)?,
-        None if arguments.cases.is_empty() => Case::all(),
-        None => arguments.cases,
+        None => Case::all(),
     };
     let report = measure(Suite::new(settings), &cases, arguments.json, arguments.resume)?;
     io::stdout().write_all(report.to_markdown()?.as_bytes())?;
     if let Some(page) = arguments.page {
-        write_page(&page, &report)?;
+        write_page(&page, report.clone(), &only)?;
     }
     let failed = (arguments.check || cases == [Case::Counts]) && !report.is_met();
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
@@ -135,10 +138,18 @@ fn cases_of(path: &Path) -> Result<Vec<Case>> {
     page::cases(&text).map(|name| Case::from_str(name, false).context(path.display())).collect()
 }
 
-fn write_page(path: &Path, report: &Report) -> Result<()> {
-    let text = fs::read_to_string(path).context(path.display())?;
+/// The rows of the cases in `only`, or all if it is empty.
+fn of_cases(mut report: Report, only: &[&str]) -> Report {
+    report.bars.retain(|bar| only.is_empty() || only.contains(&bar.case.as_str()));
+    report
+}
+
+fn write_page(path: &Path, report: Report, only: &[&str]) -> Result<()> {
+    let (report, csv_path) = (&of_cases(report, only), path.with_extension("csv"));
+    let read = |path: &Path| fs::read_to_string(path).context(path.display());
+    let earlier = if only.is_empty() { String::new() } else { read(&csv_path)? };
     let write = |path: PathBuf, text: String| fs::write(&path, text).context(path.display());
-    write(path.to_owned(), page::update(&text, report)?)?;
-    write(path.with_extension("csv"), page::csv(report))?;
+    write(path.to_owned(), page::update(&read(path)?, report, only)?)?;
+    write(csv_path, page::merge_csv(&earlier, report, only))?;
     plot::draw(report).map_or(Ok(()), |svg| write(path.with_extension("svg"), svg))
 }

@@ -18,6 +18,7 @@ pub mod listeners;
 pub mod locks;
 pub mod membership;
 pub mod python;
+pub mod section;
 pub mod security;
 pub mod snapshots;
 pub mod standard;

@@ -109,6 +109,8 @@ pub enum Case {
     Registry,
     /// Bulk writes against plain TCP, and latencies, with 80 ms between the nodes.
     Distance,
+    /// For the manual: lock, read, write and release through the libraries.
+    Section,
     /// For the manual: SET, GET, locks and BullMQ against Valkey.
     AgainstValkey,
     /// For the manual: locks and writes against Valkey with two replicas and WAIT.
@@ -134,7 +136,7 @@ pub enum Case {
 impl Case {
     /// The cases of a run that names none. Those for the manual repeat loads of the others.
     pub fn all() -> Vec<Self> {
-        Self::value_variants().iter().copied().take_while(|&it| it != Self::AgainstValkey).collect()
+        Self::value_variants().iter().copied().take_while(|&it| it != Self::Section).collect()
     }
 
     /// Its name on the command line and in the report.
@@ -192,6 +194,7 @@ impl Case {
             Self::Gateway => "gateway",
             Self::Registry => "registry",
             Self::Distance => "distance",
+            Self::Section => "section",
             Self::AgainstValkey => "against-valkey",
             Self::AgainstReplicatedValkey => "against-replicated-valkey",
             Self::AgainstZookeeper => "against-zookeeper",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Case, Suite};
 use crate::Result;
-use crate::cases::locks;
+use crate::cases::{locks, section};
 use crate::slow_syncs::SlowSyncs;
 use crate::system::replicated::ReplicatedValkey;
 use crate::system::warlock::{Warlock, WarlockOptions};
@@ -27,6 +27,13 @@ fn writes() -> [(&'static str, Workload); 3] {
 }
 
 impl Suite {
+    pub(super) fn section(&mut self) -> Result<()> {
+        self.stop_shared();
+        let options = WarlockOptions::new(self.settings.warlockd.clone());
+        self.bars.extend(section::measure(&self.settings.data_root, &options, self.settings.plan)?);
+        Ok(())
+    }
+
     pub(super) fn against_replicated_valkey(&mut self) -> Result<()> {
         let (case, plan) = (Case::AgainstReplicatedValkey, self.settings.plan);
         let root = self.settings.data_root.clone();
