@@ -18,6 +18,7 @@ export GOCACHE=$go_folder/cache GOPATH=$go_folder GOPROXY=off GOFLAGS=-buildvcs=
 compile_go() (
     cd crates/warlock-go
     go build -race -o "$go_folder/programs/actor" ./internal/actor
+    go build -o "$go_folder/programs/section" ./internal/section
     go test -race -c -o "$go_folder/programs/tests"
 )
 

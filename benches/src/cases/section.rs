@@ -29,10 +29,12 @@ struct Library {
     rival: Option<&'static str>,
 }
 
-const LIBRARIES: [Library; 3] = [
+const LIBRARIES: [Library; 5] = [
     Library { name: "Python", driver: python, address: |it| it.client, rival: Some("redis-py") },
     Library { name: "Node", driver: node, address: Node::gateway, rival: Some("redlock") },
     Library { name: "Rust", driver: rust, address: |it| it.client, rival: None },
+    Library { name: "Go", driver: go, address: |it| it.client, rival: None },
+    Library { name: "Java", driver: java, address: |it| it.client, rival: None },
 ];
 
 fn python() -> Result<Command> {
@@ -47,6 +49,16 @@ fn node() -> Result<Command> {
 
 fn rust() -> Result<Command> {
     Ok(Command::new(env::current_exe()?.with_file_name("warlock-section")))
+}
+
+fn go() -> Result<Command> {
+    Ok(Command::new(variable("WARLOCK_BUILT")? + "/go/programs/section"))
+}
+
+fn java() -> Result<Command> {
+    let mut command = Command::new("java");
+    command.args(["-cp", &(variable("WARLOCK_BUILT")? + "/java"), "warlock.SectionDriver"]);
+    Ok(command)
 }
 
 fn interpreted(interpreter: OsString, file: &str) -> Command {
