@@ -80,7 +80,11 @@ const SCRIPT: &str = "local\ta=redis.call('incr','sa')\tredis.call('set','sr',ma
 impl Claim {
     /// Whether no two such can ever hold a name together.
     pub(crate) fn excludes(&self, other: &Self) -> bool {
-        self.permits != other.permits || self.permits == Some(1)
+        match (self.permits, other.permits) {
+            (None, None) => false,
+            (Some(own), Some(other)) => own.min(other) == 1,
+            (Some(_), None) | (None, Some(_)) => true,
+        }
     }
 }
 
@@ -145,7 +149,8 @@ impl Actor {
             2..4 => (&["la"], None),
             4 => (&["la", "lb"], Some(1)),
             5 => (&["lb", "lp"], Some(1)),
-            _ => (&["lp"], Some(2)),
+            6..9 => (&["lp"], Some(2)),
+            _ => (&["lp"], Some(3)),
         };
         let session = session.filter(|_| self.random.chance(700));
         let has_ttl = session.is_none() || self.random.chance(300);

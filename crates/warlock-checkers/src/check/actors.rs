@@ -33,7 +33,7 @@ use crate::actors::Journal;
 /// | feeds | no change is missing, doubled or out of order, and all nodes give the same ids |
 /// | eviction | no lock is evicted |
 /// | tokens | they only grow, and who excludes another holder is used in their order |
-/// | one holder | no two hold a lock that exclude each other, and no more than it has permits |
+/// | one holder | no two hold a lock that exclude each other, and no more than any has asked for |
 /// | lifetimes | locks and sessions last as long as was asked for, and what is over stays over |
 /// | late duplicates | a request that was repeated and released is not granted again |
 /// | scripts | each happens once and whole, or not at all if it is beyond its budget |

@@ -221,6 +221,9 @@ features! {
     RevokingDeletions since 6,
     /// The use of a join token needs no place among the valid tokens.
     FreeTokenUses since 6,
+    /// Requests with different `PERMITS` share a semaphore, up to the smallest count among them.
+    /// Before, they conflict.
+    MixedPermits since 6,
 }
 
 #[cfg(test)]

@@ -29,9 +29,9 @@ struct Request {
 fn holds(requests: &[Request], place: usize) -> bool {
     let Request { names, permits, .. } = &requests[place];
     names.iter().all(|name| {
-        let mut earlier = requests[..place].iter().filter(|it| it.names.contains(name));
-        (*permits == 0 || earlier.clone().count() < *permits)
-            && earlier.all(|it| it.permits == *permits)
+        let earlier = requests[..place].iter().filter(|it| it.names.contains(name));
+        let counts = Vec::from_iter(earlier.map(|it| it.permits).chain([*permits]));
+        counts.iter().all(|it| *it == 0) || counts.iter().all(|it| *it >= counts.len())
     })
 }
 
@@ -52,7 +52,7 @@ fn acquire(trio: &mut Trio, draw: &mut Draw, owner: String, sessions: &[String])
     names.truncate(draw.one(&[1, 1, 2]));
     names.dedup();
     let (permits, session) =
-        (draw.one(&[0, 0, 1, 1, 2, 2, 3]), sessions.get(draw.below(6)).cloned());
+        (draw.one(&[0, 0, 1, 2, 2, 3, 3, 4, 5]), sessions.get(draw.below(6)).cloned());
     let mode = if permits == 0 { "SHARED".to_owned() } else { format!("PERMITS {permits}") };
     let life = session.as_ref().map_or("PX 900000".to_owned(), |id| format!("SESSION {id}"));
     let also = names.get(1).map_or(String::new(), |name| format!(" ALSO {name}"));
@@ -98,6 +98,32 @@ fn a_request_waits_behind_every_earlier_one_that_it_conflicts_with_and_no_other(
             );
         }
     }
+}
+
+#[test]
+fn different_counts_conflict_until_feature_version_6_admits_their_waiters() {
+    let mut trio = Trio::new();
+    let request = |trio: &mut Trio, version| {
+        trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(version));
+    };
+    request(&mut trio, 5);
+    for (owner, count) in [("a", 3), ("b", 4), ("c", 4), ("d", 4)] {
+        trio.ask(11, &format!("LOCK.ACQUIRE pool {owner} PX 9000 PERMITS {count} QUEUE 0"));
+    }
+    assert_eq!(line(&mut trio, "pool").1, ["b", "c", "d"]);
+    request(&mut trio, 6);
+    (0..2).for_each(|_| trio.pass(1));
+    assert_eq!(line(&mut trio, "pool").1, ["d"]);
+    let token = trio.ask(11, "LOCK.CANCEL pool a");
+    let undone = format!("redis.call('LOCK.RELEASE','pool','{token}')while\ttrue\tdo\tend");
+    assert!(trio.ask(11, &format!("EVAL {undone} 0")).starts_with('-'));
+    trio.ask(11, "LOCK.CANCEL pool d");
+    assert_eq!(trio.ask(11, "LOCK.ACQUIRE pool e PX 9000 PERMITS 4"), "nil");
+    trio.ask(11, &format!("LOCK.RELEASE pool {token}"));
+    for owner in ["e", "f", "g"] {
+        trio.ask(11, &format!("LOCK.ACQUIRE pool {owner} PX 9000 PERMITS 4 QUEUE 0"));
+    }
+    assert_eq!(line(&mut trio, "pool").1, ["g"]);
 }
 
 #[test]

@@ -79,7 +79,7 @@ pub(super) fn tokens_grow(journal: &Journal) -> Result<(), Violation> {
 }
 
 /// No use lies between two of a holder that excludes it, or behind one with a higher token, and no
-/// more hold a name than it has permits.
+/// more hold a name than any of them has asked for.
 pub(super) fn holders_get_along(journal: &Journal) -> Result<(), Violation> {
     let mut grants = grants(journal);
     grants.sort_unstable_by_key(|grant| grant.used);
@@ -89,7 +89,8 @@ pub(super) fn holders_get_along(journal: &Journal) -> Result<(), Violation> {
         for name in grant.claim.names {
             let holders = holders.entry(name).or_default();
             holders.retain(|holder| holder.used.is_some_and(|(_, last)| last >= first));
-            let is_full = grant.claim.permits.is_some_and(|permits| holders.len() >= permits);
+            let least = holders.iter().chain([&grant]).filter_map(|it| it.claim.permits).min();
+            let is_full = least.is_some_and(|permits| holders.len() >= permits);
             if let Some(other) = holders.iter().find(|it| is_full || it.claim.excludes(grant.claim))
             {
                 return Err(blame("one holder", journal, [grant, other], "is used beside"));
@@ -176,6 +177,10 @@ mod tests {
         assert_says(used(&[None, Some(1)], &[0, 1, 0]), "beside");
         assert_says(used(&[Some(2); 3], &[0, 1, 2, 1, 0]), "beside");
         assert_says(used(&[Some(1); 2], &[1, 0]), "after");
+        assert_eq!(used(&[Some(2), Some(3)], &[0, 1, 0]), Ok(()));
+        assert_says(used(&[Some(2), Some(3), Some(3)], &[0, 1, 2, 1, 0]), "beside");
+        assert_says(used(&[Some(1), Some(3)], &[0, 1, 0]), "beside");
+        assert_says(used(&[None, Some(3)], &[0, 1, 0]), "beside");
     }
 
     #[test]

@@ -31,8 +31,7 @@ impl Admission<'_, '_> {
             }
             while (self.has_time() || mutant!(CrowdAtOnce)) && self.admit_next(&name)? {}
             if !self.has_time() {
-                let now_ms = self.locks.scope.moment.log_ms();
-                self.locks.records().rank(&[POSTPONED], &name, Some(now_ms as f64))?;
+                postpone(&mut self.locks, &name)?;
             }
         }
         Ok(())
@@ -83,6 +82,22 @@ impl Admission<'_, '_> {
     fn has_time(&mut self) -> bool {
         self.locks.has_time(ADMISSION_WORK_MAX)
     }
+}
+
+/// Has the next batch look at each semaphore with waiters, which a new rule may admit.
+pub(super) fn reconsider_semaphores(locks: &mut Locks<'_, '_>) -> Outcome {
+    for number in locks.claims().waiting(0, usize::MAX)? {
+        if locks.claims().get(number)?.is_some_and(|it| it.is_for_permit()) {
+            let names = locks.queues().names_led_by(number)?;
+            names.iter().try_for_each(|name| postpone(locks, name))?;
+        }
+    }
+    Ok(())
+}
+
+fn postpone(locks: &mut Locks<'_, '_>, name: &[u8]) -> Outcome {
+    let now_ms = locks.scope.moment.log_ms();
+    locks.records().rank(&[POSTPONED], name, Some(now_ms as f64)).map(drop)
 }
 
 /// Whether a later batch admits the claims at a name.

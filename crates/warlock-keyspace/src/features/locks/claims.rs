@@ -2,6 +2,7 @@
 
 use smallvec::SmallVec;
 use warlock_data::base::error::Outcome;
+use warlock_data::base::placement::Hasher;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
@@ -11,7 +12,7 @@ use super::Locks;
 use super::records::{encoded_with_user, numbered, user_in};
 use crate::keyspace::clients::Client;
 use crate::keyspace::locks::deadlines::Lease;
-use crate::keyspace::locks::holdings::HoldingChange;
+use crate::keyspace::locks::holdings::{HoldingChange, PermitClaim};
 use crate::keyspace::pending::Name;
 
 /// An owner's request for some locks.
@@ -20,8 +21,8 @@ pub struct Claim {
     pub owner: Word,
     /// In ascending order.
     pub names: SmallVec<[Word; 1]>,
-    /// How many may hold each name together: 1, some, or [`SHARED`]. Claims get along only if they
-    /// agree on that.
+    /// How many may hold each name together: 1, some, or [`SHARED`]. The smallest count of the
+    /// claims at a name applies, and shared ones get along only with each other.
     pub permits: u32,
     /// For how long it is granted.
     pub ttl_ms: Option<u64>,
@@ -53,6 +54,27 @@ impl Claim {
         let mut claim: Self = wincode::deserialize_from(&mut bytes).ok()?;
         claim.user = user_in(bytes)?;
         Some(claim)
+    }
+
+    /// Whether it is for a permit of a semaphore.
+    pub(super) const fn is_for_permit(&self) -> bool {
+        1 < self.permits && self.permits < SHARED
+    }
+
+    /// Its entries in the index of permits.
+    pub(super) fn permit_claims(
+        &self,
+        number: u64,
+        hasher: Hasher,
+    ) -> impl Iterator<Item = PermitClaim> {
+        let (permits, waiting) = (self.permits, self.missing.map(|_| number));
+        let names = self.names.iter().take_while(|_| self.is_for_permit());
+        names.map(move |name| PermitClaim {
+            name_hash: hasher.hash(name),
+            permits,
+            waiting,
+            number,
+        })
     }
 }
 
@@ -111,7 +133,7 @@ impl Claims<'_, '_> {
     #[inline]
     pub(super) fn insert(&mut self, number: u64, claim: &Claim) -> Outcome {
         self.enter(number, claim, true)?;
-        self.count(claim, 1);
+        self.count(number, claim, 1);
         self.replace(number, None, claim)
     }
 
@@ -125,7 +147,7 @@ impl Claims<'_, '_> {
     pub(super) fn remove(&mut self, number: u64, claim: &Claim) -> Outcome {
         let was_there = self.locks.records().remove(&numbered(CLAIM, number));
         if was_there {
-            self.count(claim, -1);
+            self.count(number, claim, -1);
         }
         let old_ms = claim.deadline_ms.filter(|_| was_there);
         self.locks.deadlines().change(Lease::Claim(number), old_ms, None)?;
@@ -143,11 +165,21 @@ impl Claims<'_, '_> {
     }
 
     #[inline(always)]
-    fn count(&mut self, claim: &Claim, difference: i64) {
+    fn count(&mut self, number: u64, claim: &Claim, difference: i64) {
+        if claim.is_for_permit() {
+            self.index_permits(number, claim, difference > 0);
+        }
         let state = self.locks.scope.state_mut();
         state.change_lock_holdings(HoldingChange::Claims(claim.user, difference));
         if claim.missing.is_some() {
             state.change_lock_holdings(HoldingChange::Queued(claim.user, difference));
+        }
+    }
+
+    #[inline(never)]
+    fn index_permits(&mut self, number: u64, claim: &Claim, exists: bool) {
+        for entry in claim.permit_claims(number, self.locks.scope.hasher) {
+            self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Permit(entry, exists));
         }
     }
 

@@ -122,21 +122,22 @@ pub(super) struct LeaseRecord {
     pub(super) lease: Lease,
     pub(super) due_ms: Option<u64>,
     pub(super) user: User,
-    /// A claim that is not granted.
-    pub(super) is_queued: bool,
+    /// Unless it is a session.
+    pub(super) claim: Option<Claim>,
 }
 
 pub(super) fn lease_in(item: &Item) -> Option<LeaseRecord> {
     let lease = lease_of(item.key())?;
     let text = Text::of_item(item);
-    let (due_ms, user, is_queued) = match lease {
-        Lease::Claim(_) => Claim::decode(&text.bytes())
-            .map(|it| (it.deadline_ms, it.user, it.missing.is_some()))?,
+    let (due_ms, user, claim) = match lease {
+        Lease::Claim(_) => {
+            Claim::decode(&text.bytes()).map(|it| (it.deadline_ms, it.user, Some(it)))?
+        }
         Lease::Session(_) => {
-            Session::decode(&text.bytes()).map(|it| (Some(it.due_ms()), it.user, false))?
+            Session::decode(&text.bytes()).map(|it| (Some(it.due_ms()), it.user, None))?
         }
     };
-    Some(LeaseRecord { lease, due_ms, user, is_queued })
+    Some(LeaseRecord { lease, due_ms, user, claim })
 }
 
 fn lease_of(key: &[u8]) -> Option<Lease> {

@@ -4,6 +4,7 @@ use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::LOCKS;
 use warlock_data::base::version::{Feature, Version};
 
+use super::admission::reconsider_semaphores;
 use super::deadlines::{LeaseRecord, lease_in};
 use super::{LINE, Locks, WHOLE};
 use crate::keyspace::Keyspace;
@@ -31,6 +32,9 @@ pub fn upgrade(keyspace: &mut Keyspace, before: Version) {
         if locks.has(Feature::CompactLocks) {
             locks.deadlines().remove_stored();
         }
+        if !before.has(Feature::MixedPermits) && locks.has(Feature::MixedPermits) {
+            reconsider_semaphores(locks)?;
+        }
         Ok(())
     });
     done.expect(WHOLE);
@@ -54,12 +58,18 @@ impl Derived {
 
     fn read(locks: &mut Locks<'_, '_>) -> Outcome<Self> {
         let (Self { mut tally, mut holdings, .. }, mut deadlines) = (Self::default(), Vec::new());
+        let hasher = locks.scope.hasher;
         locks.records().visit(|item| {
             tally.lines += u64::from(item.key().first() == Some(&LINE));
-            let Some(LeaseRecord { lease, due_ms, user, is_queued }) = lease_in(item) else {
+            let Some(LeaseRecord { lease, due_ms, user, claim }) = lease_in(item) else {
                 return;
             };
-            holdings.apply(HoldingChange::Queued(user, is_queued.into()));
+            if let (Lease::Claim(number), Some(claim)) = (lease, claim) {
+                holdings.apply(HoldingChange::Queued(user, claim.missing.is_some().into()));
+                for entry in claim.permit_claims(number, hasher) {
+                    holdings.apply(HoldingChange::Permit(entry, true));
+                }
+            }
             deadlines.extend(due_ms.map(|ms| (lease, ms)));
             holdings.apply(match lease {
                 Lease::Claim(_) => HoldingChange::Claims(user, 1),

@@ -9,7 +9,7 @@ use warlock_data::base::version::Feature;
 use super::admission::is_postponed;
 use super::derived::Derived;
 use super::queues::Place;
-use super::{Claim, Locks, WHOLE};
+use super::{Claim, Locks, SHARED, WHOLE};
 use crate::keyspace::Keyspace;
 use crate::keyspace::locks::deadlines::Lease;
 
@@ -93,8 +93,11 @@ fn check_queues(locks: &mut Locks<'_, '_>, claims: &Claims) -> Outcome {
                 false => admitted.push(claim.permits),
             }
         }
+        let may_mix = locks.has(Feature::MixedPermits);
         let fits = |permits: u32, more: usize| {
-            admitted.iter().all(|it| *it == permits) && admitted.len() + more <= permits as usize
+            let gets_along = |it: u32| it == permits || (may_mix && it.max(permits) < SHARED);
+            let least = admitted.iter().copied().fold(permits, u32::min);
+            admitted.iter().copied().all(gets_along) && admitted.len() + more <= least as usize
         };
         let name_shown = name.escape_ascii();
         assert!(admitted.first().is_none_or(|it| fits(*it, 0)), "locks: {name_shown} is overfull");

@@ -17,7 +17,7 @@ use warlock_data::value::{Kind, Value, View};
 use warlock_resp::mutant;
 
 use super::records::number_of;
-use super::{Claim, Locks, WHOLE};
+use super::{Claim, Locks, SHARED, WHOLE};
 use crate::keyspace::pending::Name;
 
 /// A part of the queue of one name.
@@ -162,7 +162,25 @@ impl Queues<'_, '_> {
         };
         let Some((count, first)) = self.view(name, admitted)? else { return Ok(true) };
         let has_room = count < u64::from(permits) + u64::from(mutant!(OnePermitTooMany));
-        Ok(has_room && self.locks.claims().get(first)?.is_some_and(|it| it.permits == permits))
+        let other = if has_room { self.locks.claims().get(first)? } else { None };
+        let Some(other) = other else { return Ok(false) };
+        if !self.locks.has(Feature::MixedPermits) || !other.is_for_permit() {
+            return Ok(other.permits == permits);
+        }
+        Ok(permits != SHARED && (mutant!(OnePermitTooMany) || !self.is_full(name, count)?))
+    }
+
+    /// Whether a claim that is admitted at a semaphore allows no more than the `admitted` ones.
+    /// None allows fewer.
+    fn is_full(&mut self, name: &[u8], admitted: u64) -> Outcome<bool> {
+        let (scope, permits) = (&*self.locks.scope, u32::try_from(admitted).unwrap_or(SHARED));
+        let strictest = scope.state().lock_holdings.first_with(scope.hasher.hash(name), permits);
+        Ok(match strictest.map(|it| it.waiting) {
+            None => false,
+            Some(None) => true,
+            // Claims are admitted in the order of their numbers.
+            Some(Some(number)) => self.first_waiting(name)?.is_none_or(|first| number < first),
+        })
     }
 
     /// Every owner at a name, with its place.

@@ -1,4 +1,4 @@
-//! Counts claims, sessions and kept replies by user.
+//! Counts claims, sessions and kept replies by user, and finds claims by their permits.
 //!
 //! The counts are derived from the database of locks, and are rebuilt after a snapshot is
 //! installed. They decide results (T2, T4), so a step that is undone takes them back too.
@@ -21,6 +21,17 @@ pub struct LockHoldings {
     kept: BTreeMap<u64, KeptReplies>,
     /// Tenant, time of the oldest reply, and number of each of those sessions.
     kept_by_age: BTreeSet<(User, u64, u64)>,
+    permits: BTreeSet<PermitClaim>,
+}
+
+/// A claim for a permit of a semaphore, at one of its names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PermitClaim {
+    pub name_hash: u64,
+    pub permits: u32,
+    /// Its number until it is granted.
+    pub waiting: Option<u64>,
+    pub number: u64,
 }
 
 /// The replies that one session keeps.
@@ -39,6 +50,8 @@ pub(crate) enum HoldingChange {
     Sessions(User, i64),
     /// What the session with this number keeps from now on.
     Kept(u64, Option<KeptReplies>),
+    /// Whether there is such a claim from now on.
+    Permit(PermitClaim, bool),
 }
 
 impl LockHoldings {
@@ -59,7 +72,15 @@ impl LockHoldings {
                 HoldingChange::Sessions(user, -difference)
             }
             HoldingChange::Kept(id, new) => HoldingChange::Kept(id, self.replace_kept(id, new)),
+            HoldingChange::Permit(claim, exists) => {
+                HoldingChange::Permit(claim, self.replace_permit(claim, exists))
+            }
         }
+    }
+
+    #[inline(never)]
+    fn replace_permit(&mut self, claim: PermitClaim, exists: bool) -> bool {
+        if exists { !self.permits.insert(claim) } else { self.permits.remove(&claim) }
     }
 
     fn replace_kept(&mut self, id: u64, new: Option<KeptReplies>) -> Option<KeptReplies> {
@@ -74,6 +95,13 @@ impl LockHoldings {
             self.kept.insert(id, new);
         }
         old
+    }
+
+    /// Of the claims at a name with so many permits, a granted one, or else the oldest.
+    pub(crate) fn first_with(&self, name_hash: u64, permits: u32) -> Option<PermitClaim> {
+        let least = PermitClaim { name_hash, permits, waiting: None, number: 0 };
+        let first = self.permits.range(least..).next().copied();
+        first.filter(|it| (it.name_hash, it.permits) == (name_hash, permits))
     }
 
     pub(crate) fn kept(&self, id: u64) -> Option<KeptReplies> {

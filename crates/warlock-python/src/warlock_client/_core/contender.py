@@ -65,8 +65,8 @@ class Terms(NamedTuple):
     def may_wait_for(self, held: "list[Terms]") -> bool:
         """Whether a request that is not granted at once may need one of these to be released."""
         modes = [it.mode for it in held if {*it.names} & {*self.names}]
-        if "PERMITS" in self.mode and all(it == self.mode for it in modes):
-            return len(modes) >= int(self.mode[1])
+        if "PERMITS" in self.mode and all("PERMITS" in it for it in modes):
+            return len(modes) >= min(int(it[1]) for it in [self.mode, *modes])
         return bool(modes)
 
     def __str__(self) -> str:
