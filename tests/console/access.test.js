@@ -1,11 +1,15 @@
 // Logins, rights, and pages of other origins.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { once } from 'node:events';
 import { createServer, get, request } from 'node:http';
 import { Cluster, confirm, launch, logIn, open, press, sees, visit } from './harness.js';
+import { adminPath } from './harness.js';
 
 let cluster, browser;
 
@@ -129,12 +133,15 @@ test('a user with patterns sees nothing else, and a revocation ends its stream',
   await page.context().close();
 });
 
-const readManual = (page) => readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
-
-test("the manual's user forces a lock, and cannot close the session of another", async () => {
-  const manual = readManual('operating/monitoring.md');
-  const [, line] = /redis-cli (ACL SETUSER oncall [^`]*)/.exec(manual);
-  await cluster.ask(line.replace(/['\\]/g, '').replace(/\s+/g, ' ').trim());
+test('an operator forces a lock, and cannot close the session of another', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'warlock-oncall-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const words = ['user', 'add', 'oncall', '--operator', '--out', join(folder, 'credentials')];
+  const env = { ...process.env, WARLOCK_PASSWORD: 'root-password' };
+  execFileSync(adminPath(), ['--addr', `redis://root@127.0.0.1:${cluster.base}`, ...words], {
+    env,
+  });
+  await cluster.ask('ACL SETUSER oncall >PASSWORD +session.close');
   for (const owner of ['one', 'two'])
     await cluster.ask(`LOCK.ACQUIRE both ${owner} PX 600000 SHARED`);
   const page = await open(browser, cluster.gateway(2), 'locks/both');
@@ -144,6 +151,7 @@ test("the manual's user forces a lock, and cannot close the session of another",
   await page.getByLabel('Reason').fill('it hangs');
   await confirm(page, 'Force release');
   await sees(page, 'two no longer holds both');
+  await sees(page, 'by oncall: it hangs');
   await cluster.ask('ACL SETUSER default on >password');
   const id = await cluster.ask('SESSION.OPEN 600000', { login: 'default:password' });
   await visit(page, `sessions/${id}`);

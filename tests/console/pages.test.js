@@ -305,3 +305,16 @@ test('a lock of the etcd API is shown with its lease and its queue', async () =>
   await visit(page, 'locks');
   await page.locator('tr', { hasText: /<b>job.*00000000000000ab.*1 waiter/ }).waitFor();
 });
+
+test('a free lock has its history as a timeline, and its loss is listed', async () => {
+  const token = await cluster.send(['LOCK.ACQUIRE', '<i>night', 'first', 'PX', 600000]);
+  await cluster.send(['LOCK.RELEASE', '<i>night', token]);
+  await cluster.send(['LOCK.ACQUIRE', '<i>night', '<b>second', 'PX', 1]);
+  await visit(page, 'locks');
+  const lost = page.locator('section', { hasText: 'Lost locks' });
+  await lost.getByRole('link', { name: '<i>night' }).click();
+  await page.locator('.holds rect.bad').waitFor();
+  await page.locator('.holds rect.good').waitFor();
+  await page.locator('tr', { hasText: /<b>second.*expired/ }).waitFor();
+  await page.locator('tr', { hasText: /first.*released/ }).waitFor();
+});

@@ -8,6 +8,7 @@ mod backing_redis;
 mod dev;
 mod enrolment;
 mod export;
+mod history;
 mod http;
 mod import;
 mod login;

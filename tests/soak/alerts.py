@@ -32,7 +32,7 @@ OF_ONE_EVENT = {
 }
 NO_MASTER = "WarlockNoMaster"
 # These count over several events, and must end after the last one.
-OF_MANY_EVENTS = {"WarlockFrequentFailovers", "WarlockUnknownOutcomes"}
+OF_MANY_EVENTS = {"WarlockFrequentFailovers", "WarlockLocksLost", "WarlockUnknownOutcomes"}
 # The disk of the machine is shared with whatever else runs there.
 OF_THE_MACHINE = {"WarlockSlowSyncs"}
 

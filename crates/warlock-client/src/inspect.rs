@@ -103,7 +103,22 @@ impl Client {
 }
 
 impl LockInfo {
-    fn read(name: &[u8], reply: Value) -> Result<Self, Error> {
+    /// Names the oldest holder for a message, as in `web1 has held it for 41.2 s`.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<String> {
+        let Claim { owner, age, .. } = self.holders.first()?;
+        let others = match self.holders.len() {
+            1 => String::new(),
+            count => format!(", as one of {count} holders"),
+        };
+        Some(format!("{owner} has held it for {:.1} s{others}", age.as_secs_f64()))
+    }
+
+    /// Reads the reply to `LOCK.INFO name`.
+    ///
+    /// # Errors
+    /// [`Error::Mismatch`] if it is another reply.
+    pub fn read(name: &[u8], reply: Value) -> Result<Self, Error> {
         let mut fields = Fields(FromValue::from_value(reply)?);
         let (holders, waiters) = (fields.take("holders")?, fields.take("waiters")?);
         Ok(Self { name: name.to_vec(), holders, waiters })

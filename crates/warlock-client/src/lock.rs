@@ -21,6 +21,9 @@ use crate::ledger::Fate;
 use crate::reply::FromValue;
 use crate::session::Session;
 
+/// How long a request that has given up looks for the holder.
+const OBSTACLE_PATIENCE: Duration = Duration::from_secs(1);
+
 /// A lock that can be requested any number of times; from [`Session::lock`].
 ///
 /// Each request is a contender of its own, also within one session: a task that requests a lock
@@ -124,6 +127,34 @@ impl Lock {
     /// As for [`wait`](Self::wait).
     pub async fn wait_for(&self, limit: Duration) -> Result<Option<Guard>, Error> {
         timeout(limit, self.wait()).await.ok().transpose()
+    }
+
+    /// As [`wait_for`](Self::wait_for), but giving up is an error that names the holder.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the lock was not granted in that time. It may take a second more to
+    /// find the holder. Otherwise as for [`wait`](Self::wait).
+    pub async fn acquire_within(&self, limit: Duration) -> Result<Guard, Error> {
+        let guard =
+            if limit.is_zero() { self.try_acquire().await } else { self.wait_for(limit).await };
+        if let Some(guard) = guard? {
+            return Ok(guard);
+        }
+        let obstacle = timeout(OBSTACLE_PATIENCE, self.obstacle()).await.ok().flatten();
+        let (name, holder) = obstacle.unwrap_or_else(|| (&self.name, String::new()));
+        let name = name.escape_ascii();
+        Err(Error::Refused(format!("the lock {name} was not free within {limit:?}{holder}")))
+    }
+
+    /// The first name that is held, and the end of a message about that.
+    async fn obstacle(&self) -> Option<(&Vec<u8>, String)> {
+        for name in [&self.name].into_iter().chain(&self.others) {
+            let lock = self.session.core.application.lock_info(name).await.ok()?;
+            if let Some(holder) = lock.obstacle() {
+                return Some((name, format!(": {holder}")));
+            }
+        }
+        None
     }
 
     fn request(&self) -> Request {

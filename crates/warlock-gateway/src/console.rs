@@ -25,7 +25,8 @@ const FILES: &[(&str, &str)] = files![
     "lib/api.js" "lib/bytes.js" "lib/chart.js" "lib/dialog.js" "lib/dom.js" "lib/format.js"
     "lib/parts.js" "lib/view.js"
     "pages/access.js" "pages/changes.js" "pages/clients.js" "pages/cluster.js" "pages/edits.js"
-    "pages/key.js" "pages/keys.js" "pages/live.js" "pages/lock.js" "pages/locks.js"
+    "pages/history.js" "pages/key.js" "pages/keys.js" "pages/live.js" "pages/lock.js"
+    "pages/locks.js"
     "pages/sessions.js" "pages/speed.js" "pages/topology.js" "pages/unchanged.js" "pages/usage.js"
     "pages/values.js"
 ];

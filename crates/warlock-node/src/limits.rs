@@ -18,6 +18,30 @@ pub(crate) const NEIGHBOUR_KEPT: Span = Span::from_millis(60_000);
 /// The users that metrics and the reports of peers name.
 pub const BUSIEST_USERS_MAX: usize = 32;
 
+/// Limit (locks): Bytes of lock history on a node, in memory and on disk, for each of three kinds
+/// of holds: long and released, short and lost, long and lost. The oldest are dropped.
+pub const HISTORY_BYTES: usize = 8 * 1024 * 1024;
+
+/// Limit (locks): Bytes of lock history for short holds that were released, which are only in
+/// memory. The oldest are dropped.
+pub const HISTORY_SHORT_BYTES: usize = 2 * 1024 * 1024;
+
+/// A hold of at most so many milliseconds is short.
+pub(crate) const HISTORY_SHORT_MS: u64 = 1000;
+
+/// Limit (locks): Holds in a reply to `LOCK.HISTORY`. A gap stands for the older ones.
+pub const HISTORY_COUNT_MAX: usize = 10_000;
+
+/// Limit (locks): Holds of one kind that `LOCK.HISTORY` passes because its user may not see them. A
+/// gap stands for the older ones.
+pub const HISTORY_HIDDEN_MAX: usize = 10_000;
+
+/// Limit (locks): Lost locks that a node logs in ten seconds. One line sums up the others.
+pub const LOSSES_LOGGED_MAX: u32 = 100;
+
+/// Limit (locks): Users with lock metrics of their own. Later ones count as `other users`.
+pub const LOCK_METERS_MAX: usize = 32;
+
 /// Limit (commands): Bytes of a command that `MONITOR` shows. The rest is cut off.
 pub const MONITORED_LENGTH_MAX: usize = 16 * 1024;
 

@@ -5,6 +5,7 @@ pub(crate) mod counters;
 pub(crate) mod histogram;
 pub mod history;
 pub(crate) mod journal;
+pub mod lock_history;
 pub mod report;
 pub(crate) mod tally;
 pub(crate) mod totals;

@@ -47,6 +47,17 @@ def test_a_timeout_leaves_no_waiter(
         cluster.await_waiters(name, 0)
 
 
+def test_a_timeout_names_the_holder(warlock: Warlock, name: str) -> None:
+    def names_the_holder() -> bool:
+        """After a stall, the message goes without it."""
+        with pytest.raises(LockTimeout) as raised:
+            token_of(warlock.lock(f"{name}:free", name, wait=0))
+        return f"has held '{name}' for " in str(raised.value)
+
+    with warlock.lock(name):
+        eventually(names_the_holder)
+
+
 def test_waiters_are_served_in_order(
     cluster: Cluster, warlock: Warlock, name: str, threads: ThreadPoolExecutor
 ) -> None:

@@ -35,7 +35,7 @@ pub use apply::applier::history::Outliner;
 pub use apply::applier::postponing::Applied;
 pub use apply::applier::replies::{MALFORMED, Position, Replies, Source};
 pub use apply::applier::resuming::DueEntry;
-pub use apply::applier::status::Status;
+pub use apply::applier::status::{LockNews, Status};
 pub use apply::backend::{Backend, new, with_backend};
 pub use apply::budget::EntryCost;
 pub use apply::compound::{Asking, Compound, CompoundReader};
@@ -43,6 +43,7 @@ pub use apply::fetch::Fetch;
 pub use apply::forecast::{Forecast, Pending};
 pub use apply::outline::{Impact, Outline};
 pub use apply::reader::etcd::EtcdReader;
+pub use apply::reader::locks::{LockHolder, LockSight};
 pub use apply::reader::statistics::{DatabaseCounts, Statistics};
 pub use apply::reader::uses::KeyUses;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
@@ -60,6 +61,7 @@ pub use commands::table::{
 };
 pub use commands::{Args, parse_database};
 pub use warlock_data::access;
+pub use warlock_data::base::deadline::Clock;
 pub use warlock_data::base::error::CommandError;
 pub use warlock_data::base::limits;
 pub use warlock_data::base::number::{first_release_float_sum, human};
@@ -80,11 +82,13 @@ pub use warlock_keyspace::features::export::{
 pub use warlock_keyspace::features::locks::rewind::{IssuedTokens, LockClaim};
 pub use warlock_keyspace::keyspace::by_user::ByUser;
 pub use warlock_keyspace::keyspace::clients::{ClientCounts, Presence, Process};
-pub use warlock_keyspace::keyspace::counts::{
-    EtcdCounts, LockChange, LockCounts, Lookups, Removals,
-};
+pub use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 pub use warlock_keyspace::keyspace::events::live::{LiveChange, Subject};
 pub use warlock_keyspace::keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
+pub use warlock_keyspace::keyspace::locks::changes::{
+    EndedHold, EtcdContender, EtcdMove, EtcdPlace, Forcing, HoldEnd, LockChange, push_word,
+    take_word,
+};
 pub use warlock_keyspace::keyspace::pending::Outlook;
 pub use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
 pub use warlock_keyspace::keyspace::quotas::{QuotaUse, shown_prefix};

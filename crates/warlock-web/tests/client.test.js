@@ -120,6 +120,9 @@ test('a lock has one holder', async () => {
   const [first, second] = [await client(), await client(urlsOf(cluster).reverse())];
   const lock = await first.lock('job');
   await assert.rejects(second.lock('job', { wait: 0 }), { code: 'lock-held' });
+  const holder = new RegExp(`job is held by warlock-web:${process.pid}@\\S+, for \\d+\\.\\d s`);
+  // After a stall, the message goes without the holder.
+  await eventually(() => assert.rejects(second.lock('job', { wait: 0 }), { message: holder }));
   const waiter = second.lock('job');
   assert.equal(await lock.guard('SET', 'result', 'first'), 'OK');
   await lock.release();

@@ -135,6 +135,13 @@ fn modes_exclude_whom_they_should_and_nothing_is_left_behind() {
         let (permits, shared) = (session.lock("p").permits(2), session.lock("s").shared());
         let held = [permits.wait().await.unwrap(), permits.wait().await.unwrap()];
         assert!(permits.try_acquire().await.unwrap().is_none());
+        let holder = async || permits.acquire_within(Duration::ZERO).await.unwrap_err().to_string();
+        // After a stall, the message goes without the holder.
+        let mut said = holder().await;
+        for _ in 0..60 {
+            said = if said.contains("has held") { said } else { holder().await };
+        }
+        assert!(said.ends_with(" s, as one of 2 holders"), "{said}");
         let readers = [shared.wait().await.unwrap(), shared.wait().await.unwrap()];
         let both = session.lock("p").also("s");
         tokio::select! {

@@ -4,6 +4,7 @@ pub(crate) mod app;
 pub(crate) mod enrol;
 pub(crate) mod export;
 mod help;
+pub(crate) mod history;
 mod host;
 mod overview;
 pub(crate) mod placement;
@@ -479,6 +480,13 @@ pub(crate) enum LockAction {
         #[arg(default_value = "*")]
         pattern: String,
     },
+    /// Show who held a lock, and how that ended.
+    ///
+    /// It merges the records of all nodes, and lists the newest holds first. The present holders of
+    /// a named lock come before them. Notes below the table say where holds may be missing. Dates
+    /// are in UTC.
+    #[command(after_help = history::EXAMPLES)]
+    History(history::HistoryRequest),
     /// List the sessions, with the number of locks that each holds and waits for.
     Sessions,
     /// Release a lock from all its holders.

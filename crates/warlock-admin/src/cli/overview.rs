@@ -11,7 +11,7 @@ const SUMMARY: &str = "init join status leave transfer-master user locks backup 
 const GROUPS: [(&str, &str); 6] = [
     ("Cluster", "init join status leave transfer-master check wait-ready upgrade version"),
     ("Membership", "members token remove replace promote readdress reset priority"),
-    ("Lock and key", "lock locks sessions force-unlock watch feeds exec"),
+    ("Lock and key", "lock locks history sessions force-unlock watch feeds exec"),
     ("Data", "backup verify undo import export snapshot digest"),
     ("Security", "user quota secure cert audit"),
     ("Other", "top usage lease local-reads app completions"),

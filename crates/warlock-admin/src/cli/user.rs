@@ -13,7 +13,8 @@ const EXAMPLES: &str = "\
 Examples:
   warlock-admin user add shop --prefix shop: --out shop.credentials
   warlock-admin user add reports --prefix shop: --prefix stock: --read-only --out r.credentials
-  warlock-admin user add patroni --prefix /service/ --etcd --out patroni.credentials";
+  warlock-admin user add patroni --prefix /service/ --etcd --out patroni.credentials
+  warlock-admin user add oncall --operator --out oncall.credentials";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserAction {
@@ -30,13 +31,15 @@ pub(crate) enum UserAction {
 }
 
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct NewUser {
     /// The name of the user.
     #[arg(value_parser = name)]
     pub(crate) name: String,
     /// Allow the keys, locks and channels that begin with this text of up to 100 bytes. It is no
     /// pattern: * and ? stand for themselves. Repeat the flag for up to 32 prefixes.
-    #[arg(long, value_name = "TEXT", value_parser = prefix, required_unless_present = "all_keys")]
+    #[arg(long, value_name = "TEXT", value_parser = prefix)]
+    #[arg(required_unless_present_any = ["all_keys", "operator"])]
     pub(crate) prefix: Vec<String>,
     /// Allow all keys, locks and channels, in place of --prefix.
     #[arg(long, conflicts_with = "prefix")]
@@ -47,6 +50,11 @@ pub(crate) struct NewUser {
     /// Also allow the etcd API, for the same prefixes.
     #[arg(long)]
     pub(crate) etcd: bool,
+    /// Create a user for somebody on call, in place of an application's. It can run status, top,
+    /// locks, history, sessions and force-unlock, and open the same pages of the console. It can
+    /// read etcd's candidates, but no other value.
+    #[arg(long, conflicts_with_all = ["prefix", "all_keys", "read_only", "etcd"])]
+    pub(crate) operator: bool,
     /// The credentials file to create. Only its owner can read it. Under sudo, that is the user who
     /// ran sudo.
     #[arg(long, value_name = "FILE")]

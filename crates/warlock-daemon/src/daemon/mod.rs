@@ -2,6 +2,7 @@
 
 mod data_dir;
 mod error;
+mod history;
 mod listeners;
 mod options;
 mod running;

@@ -31,6 +31,7 @@ use warlock_runtime::tls::Certificates;
 use warlock_settings::{Durability, Settings};
 use warlock_wal::{AnchoredPath, FsDisk};
 
+use super::history::HistoryThread;
 use super::listeners::Listeners;
 use super::options::{
     front_identity, front_limits, host_options, other_members, overview, reply_limits,
@@ -69,6 +70,7 @@ pub(super) struct Running {
     http: HttpServer,
     /// The gateway and the etcd API.
     apis: Vec<ApiThread>,
+    history: HistoryThread,
     pub(super) fatals: UnboundedReceiver<Fatal>,
     hand_overs: UnboundedReceiver<()>,
     /// Set if the node was removed before it started: the message for the operator.
@@ -146,12 +148,13 @@ impl Running {
         let inboxes = Inboxes { applied, requests, peer_events, disk_events };
         tasks::spawn(&router, inboxes, stated, metrics, manager.listens());
         announce(settings, &shared, front.address);
-        Ok(Self { shared, router, front, http, apis, fatals, hand_overs, removed, _watch })
+        let history = HistoryThread::start(settings, data_dir, Arc::clone(&shared))?;
+        Ok(Self { shared, router, front, http, apis, history, fatals, hand_overs, removed, _watch })
     }
 
     /// Stops the node. If `orderly`, it first transfers leadership and sends pending replies.
     pub(super) async fn stop(self, orderly: bool) {
-        let Self { shared, router, front, http, apis, mut hand_overs, .. } = self;
+        let Self { shared, router, front, http, apis, history, mut hand_overs, .. } = self;
         if orderly {
             let _ = tokio::time::timeout(SILENCE_PATIENCE, end_of_silence(&router)).await;
         }
@@ -189,6 +192,7 @@ impl Running {
         if orderly {
             let _ = tokio::time::timeout(CLOSE_PATIENCE, router.boots.conclude()).await;
             let _ = tokio::time::timeout(CLOSE_PATIENCE, router.close_log()).await;
+            history.stop().await;
         }
         drop(http);
         tracing::info!("stopped");

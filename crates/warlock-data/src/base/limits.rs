@@ -602,6 +602,10 @@ pub const ETCD_OUTAGE_US: u64 = 1_000_000;
 /// login loses that right.
 pub const ETCD_ADDRESSES_MAX: u64 = 16_384;
 
+/// Limit (etcd): Bytes of a candidate's value that listings and the lock history show. The rest is
+/// cut off.
+pub const ETCD_CANDIDATE_LENGTH: usize = 128;
+
 /// Bytes of the address that an etcd lease records.
 pub const ETCD_ADDRESS_LENGTH: usize = 64;
 

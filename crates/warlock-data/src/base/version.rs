@@ -224,6 +224,9 @@ features! {
     /// Requests with different `PERMITS` share a semaphore, up to the smallest count among them.
     /// Before, they conflict.
     MixedPermits since 6,
+    /// An etcd lease records its address also without a login, and `ETCD.LEASE_RO LOCKS` takes
+    /// `WITHOWNERS`.
+    EtcdOwners since 6,
 }
 
 #[cfg(test)]

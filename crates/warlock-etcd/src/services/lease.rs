@@ -15,11 +15,8 @@ pub(crate) async fn grant(call: &Call, request: LeaseGrantRequest) -> Result<Lea
     let caller = call.caller().await?;
     loop {
         let id = if request.id == 0 { draw_id()? } else { request.id };
-        let mut command = command("GRANT", id).integer(request.ttl);
-        if !caller.is_anonymous() {
-            let address = call.client.peer.address.ip().to_canonical();
-            command = command.arg("FROM").arg(address.to_string());
-        }
+        let address = call.client.peer.address.ip().to_canonical().to_string();
+        let command = command("GRANT", id).integer(request.ttl).arg("FROM").arg(address);
         match change(call, &caller, command).await {
             Err(status) if status == LEASE_EXISTS && request.id == 0 => {}
             result => return result,

@@ -1,4 +1,4 @@
-// One lock: its holders, its queue, why it is not free, and the way to free it.
+// One lock: its holders, its queue, why it is not free, the way to free it, and its history.
 
 import { Problem, command } from '../lib/api.js';
 import { name, plain, toUrl } from '../lib/bytes.js';
@@ -20,6 +20,8 @@ import {
   table,
 } from '../lib/parts.js';
 import { address, live, word } from '../lib/view.js';
+import { cluster } from '../shell.js';
+import { historyOf } from './history.js';
 import { LONG_WAIT_MS, lockLink, userOf } from './locks.js';
 
 /**
@@ -49,6 +51,7 @@ export function lockPage(page) {
       h('a.button', { href: address('live', undefined, { q: lockName }) }, 'Watch changes'),
     ),
     live(page, { load, every: 600, render: ({ lock, chain }) => render(lock, chain, offset) }),
+    historyOf(page, lockName),
   ];
 }
 
@@ -91,7 +94,10 @@ const isCircle = (chain) => new Set(chain.map((it) => toUrl(it.name))).size < ch
 function render(lock, chain, offset) {
   const [holders, waiters] = [lock['holder-count'], lock['waiter-count']];
   if (holders + waiters === 0) {
-    return h('div.card', null, empty('This lock is free', 'Nobody holds it, and nobody waits.'));
+    const [title, hint] = cluster.overview?.locks?.etcd_held
+      ? ['No native lock has this name', 'A holder of etcd comes first in the history below.']
+      : ['This lock is free', 'Nobody holds it, and nobody waits.'];
+    return h('div.card', null, empty(title, hint));
   }
   const at = (/** @type {number} */ from) => address('locks', lock.name, { from });
   const hasMore = Math.max(holders, waiters) > offset + ROWS;

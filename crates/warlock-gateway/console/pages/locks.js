@@ -20,6 +20,7 @@ import {
 } from '../lib/parts.js';
 import { address, live, word } from '../lib/view.js';
 import { cluster } from '../shell.js';
+import { losses } from './history.js';
 
 /**
  * @typedef {object} Request A holder or a waiter, as LOCK.SCAN and LOCK.QUEUE describe it.
@@ -118,30 +119,38 @@ export function locksPage(page) {
       { ...page, noteFresh() {} },
       { every: 2000, load: () => loadEtcd(filter), render: ofEtcd },
     ),
+    !filter && losses(page),
   ];
 }
 
 /**
- * A name and its contenders, the holder first: lease, revision and milliseconds to live.
- * @typedef {[import('../lib/bytes.js').Text, [string, number, number][]]} EtcdLock
+ * A name and its contenders, the holder first: lease, revision, milliseconds to live, and owner.
+ * @typedef {[import('../lib/bytes.js').Text, [string, number, number, string?][]]} EtcdLock
  */
 
-/** @param {string} filter @returns {Promise<EtcdLock[]>} */
+/**
+ * @param {string} filter
+ * @returns {Promise<EtcdLock[] | undefined>} Undefined if the user may not see them.
+ */
 async function loadEtcd(filter) {
   if (!cluster.overview?.etcd?.leases) return [];
   const pattern = filter ? patternOf(filter) : '*';
-  return (await readUnlessDenied(['ETCD.LEASE_RO', 'LOCKS', pattern, 'COUNT', ROWS + 1])) ?? [];
+  const words = ['ETCD.LEASE_RO', 'LOCKS', pattern, 'COUNT', ROWS + 1];
+  // Feature version 5 does not know the option.
+  return (await readUnlessDenied([...words, 'WITHOWNERS'])) ?? readUnlessDenied(words);
 }
 
-/** @param {EtcdLock[]} locks */
+/** @param {EtcdLock[] | undefined} locks */
 function ofEtcd(locks) {
+  const title = 'Locks and elections of etcd';
+  if (!locks) return card(title, null, empty('You may not see them', 'They need +etcd.lease_ro.'));
   const rows = locks
     .slice(0, ROWS)
-    .map(([lock, [[lease, revision, ttl], ...waiters]]) => ({
+    .map(([lock, [[lease, revision, ttl, owner], ...waiters]]) => ({
       key: toUrl(lock),
       cells: [
-        name(lock),
-        h('code', null, lease),
+        link(address('locks', lock), name(lock)),
+        name(owner ?? `lease ${lease}`),
         count(revision),
         duration(ttl),
         waiters.length > 0 ? counted(waiters.length, 'waiter') : muted('none'),
@@ -150,9 +159,9 @@ function ofEtcd(locks) {
   return (
     rows.length > 0 &&
     card(
-      'Locks and elections of etcd',
+      title,
       null,
-      table(['Lock', 'Lease', '>Revision', '>TTL', '>Queue'], rows),
+      table(['Lock', 'Holder', '>Revision', '>TTL', '>Queue'], rows),
       locks.length > ROWS && pager('There are more. Filter by name to find them.', []),
     )
   );
@@ -161,8 +170,13 @@ function ofEtcd(locks) {
 /** @param {string} filter @param {string | null} next */
 function none(filter, next) {
   if (next) return empty('None found so far', 'The scan has not finished.');
-  if (filter)
-    return empty('No lock matches', 'Type a part of the name, or a pattern such as job:*.');
+  if (filter) {
+    return empty('No lock matches', [
+      'Type a part of the name, or a pattern such as job:*. A free lock has only its ',
+      link(address('locks', filter), 'history'),
+      '.',
+    ]);
+  }
   return empty(cluster.overview?.etcd?.leases ? 'No native lock is held' : 'No lock is held', [
     'Take one with ',
     h('code', null, 'LOCK.ACQUIRE name owner PX 60000'),

@@ -4,6 +4,7 @@ mod command;
 mod conditions;
 mod description;
 mod headers;
+mod history;
 mod keys;
 mod listing;
 mod locks;
@@ -32,6 +33,7 @@ pub fn router() -> Router<Gateway> {
         keys::router,
         listing::routes,
         locks::routes,
+        history::routes,
         sessions::routes,
         command::routes,
         nodes::routes,

@@ -12,7 +12,7 @@ const ROUTES: [(&str, &[&str]); 11] = [
     ("other", &[]),
     ("apps", &[]),
     ("keys", &["/v1/keys"]),
-    ("locks", &["/v1/locks"]),
+    ("locks", &["/v1/locks", "/v1/history"]),
     ("sessions", &["/v1/sessions"]),
     ("command", &["/v1/command"]),
     ("feeds", &["/v1/feeds", "/v1/watch"]),

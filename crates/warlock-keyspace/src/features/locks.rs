@@ -114,6 +114,11 @@ impl<'a> Locks<'_, 'a> {
         self.scope.state().user
     }
 
+    /// Tells the history that the user of the step takes a name from its holders.
+    pub fn note_forcing(&mut self, name: &[u8], reason: &[u8]) {
+        self.notices().forcing(name, reason);
+    }
+
     /// Lets this step do so much work that a later batch could do, whatever its batch has done.
     pub const fn allow(&mut self, work: u64) {
         self.pace.allowance = work;
@@ -139,10 +144,5 @@ impl<'a> Locks<'_, 'a> {
         Locks { scope: self.scope, pace: self.pace }
     }
 }
-
-/// Why a claim has ended, as subscribers are told.
-const EXPIRED: &str = "expired";
-const RELEASED: &str = "released";
-const FORCED: &str = "forced";
 
 pub const WHOLE: &str = "the applier finds in the database of locks what it has put there";

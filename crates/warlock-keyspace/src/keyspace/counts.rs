@@ -143,20 +143,6 @@ pub struct LockCounts {
     pub waiting_since_ms: Option<u64>,
 }
 
-/// What has happened to a request for locks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum LockChange {
-    /// It got its locks.
-    Granted {
-        /// For how long it has waited, unless the locks were free.
-        waited_ms: Option<u64>,
-    },
-    /// It has lost them, because its TTL or its session ran out.
-    Expired,
-    /// It has lost them to `LOCK.FORCE`.
-    Forced,
-}
-
 /// The size of the key space of the etcd API. All are 0 if it was never used.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct EtcdCounts {

@@ -316,6 +316,22 @@ impl Shared {
         Span::from_millis(now_ms.saturating_sub(since_ms))
     }
 
+    /// The locks and sessions of the cluster, with the locks and elections of etcd clients.
+    #[must_use]
+    pub fn lock_counts(&self) -> warlock_store::LockCounts {
+        let mut counts = self.store.statistics().locks;
+        let [held, waiting] = self.counters.activity.locks.etcd_counts();
+        (counts.held, counts.waiting) = (counts.held + held, counts.waiting + waiting);
+        counts
+    }
+
+    /// The cluster's date in milliseconds since the Unix epoch, as far as this node knows it.
+    #[must_use]
+    pub fn date_ms(&self, now: Instant) -> u64 {
+        let estimate = self.log_clock.at(now).map(LogTime::date_micros);
+        estimate.unwrap_or_else(|| self.store.clock().date_us()) / 1000
+    }
+
     /// Where the gateway of each member listens, as far as the members have said. A first call
     /// makes the node ask them.
     #[must_use]

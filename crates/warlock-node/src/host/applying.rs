@@ -80,10 +80,8 @@ impl Host {
         count(&self.shared.counters.slots_decided, 1);
 
         let machine = self.runner.machine();
-        // An earlier process has counted what is replayed from the disk.
-        if self.shared.recovered.load(Ordering::Relaxed) {
-            self.shared.counters.activity.locks.include(machine.applier().status().lock_changes);
-        }
+        let is_replayed = !self.shared.recovered.load(Ordering::Relaxed);
+        self.shared.counters.activity.locks.record(machine.applier(), is_replayed);
         self.snapshots.note_flushes(decided.slot, outcome.emptied, machine);
         if let Some(replaced) = outcome.replaced {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
@@ -179,6 +177,7 @@ impl Host {
         let replaced = self.runner.install(meta, restored);
         out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         self.snapshots.write_backs.note_installed();
+        self.shared.counters.activity.locks.resume(self.runner.machine().applier());
         self.uses.samples.usage_sync.restart();
         self.workers.announce_access(out);
         self.follow_placement(now, out);

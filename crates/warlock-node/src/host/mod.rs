@@ -122,10 +122,11 @@ impl Host {
     pub fn new(
         options: HostOptions,
         shared: Arc<Shared>,
-        machine: Machine,
+        mut machine: Machine,
         applied: Slot,
         log_bytes: u64,
     ) -> Self {
+        shared.counters.activity.locks.resume(machine.applier());
         Self {
             node: options.node,
             workers: Workers::new(machine.workers(), Arc::clone(&shared)),

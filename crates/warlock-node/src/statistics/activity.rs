@@ -6,11 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use warlock_paxos::Ballot;
-use warlock_paxos::Span;
-use warlock_store::LockChange;
 
 use super::history::History;
 use super::journal::Journal;
+use super::lock_history::LockHistory;
 use super::report::PeerReports;
 use super::users::UserActivity;
 use crate::statistics::histogram::Histogram;
@@ -25,7 +24,7 @@ pub struct Activity {
     /// Syncs of the write-ahead log. The owner of the log counts them.
     pub syncs: Histogram,
     /// The locks of the whole cluster.
-    pub locks: LockActivity,
+    pub locks: LockHistory,
     /// Times that this node became the master although no master had asked it to.
     pub failovers: AtomicU64,
     /// Times that a member was found to have other data than its peers.
@@ -43,19 +42,6 @@ pub struct Activity {
     pub(crate) history: Mutex<History>,
     pub(crate) journal: Mutex<Journal>,
     pub(crate) peers: Mutex<PeerReports>,
-}
-
-/// What has happened to requests for locks, in the slots that this node applied while it served.
-#[derive(Debug, Default)]
-pub struct LockActivity {
-    /// They got their locks.
-    pub granted: AtomicU64,
-    /// They lost them, because their TTL or session ran out.
-    pub expired: AtomicU64,
-    /// They lost them to `LOCK.FORCE`.
-    pub forced: AtomicU64,
-    /// How long those have waited that were not granted at once.
-    pub waits: Histogram,
 }
 
 /// What the etcd API and its node tell each other.
@@ -93,28 +79,5 @@ impl EtcdActivity {
             .saturating_mul(ROUNDS)
             .saturating_add(ballot.round.min(ROUNDS - 1));
         self.term.fetch_max(term, Ordering::Relaxed);
-    }
-}
-
-impl LockActivity {
-    /// Counts the changes of one batch.
-    pub(crate) fn include(&self, changes: &[LockChange]) {
-        if changes.is_empty() {
-            return;
-        }
-        let [mut granted, mut expired, mut forced] = [0; 3];
-        for change in changes {
-            match change {
-                LockChange::Granted { waited_ms } => {
-                    granted += 1;
-                    waited_ms.inspect(|ms| self.waits.observe(Span::from_millis(*ms)));
-                }
-                LockChange::Expired => expired += 1,
-                LockChange::Forced => forced += 1,
-            }
-        }
-        self.granted.fetch_add(granted, Ordering::Relaxed);
-        self.expired.fetch_add(expired, Ordering::Relaxed);
-        self.forced.fetch_add(forced, Ordering::Relaxed);
     }
 }

@@ -1,7 +1,6 @@
 //! The rates and latencies of the last hour, for `WARLOCK HISTORY`.
 
 use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Span};
@@ -89,8 +88,8 @@ impl History {
             let on_time = series.due.filter(|due| now.since(*due).millis() < step.millis() / 2);
             series.due = Some(on_time.unwrap_or(now).after(step));
             let Activity { reads, writes, syncs, locks, .. } = activity;
-            let durations = [reads, writes, syncs, &locks.waits].map(|it| it.read());
-            let grants = locks.granted.load(Ordering::Relaxed);
+            let (grants, waits) = locks.grants();
+            let durations = [reads.read(), writes.read(), syncs.read(), waits];
             series.add(Reading { at: now, commands, grants, durations });
         }
     }

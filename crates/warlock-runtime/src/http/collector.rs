@@ -2,6 +2,7 @@
 
 mod activity;
 pub(super) mod etcd;
+mod lock_history;
 mod usage;
 
 use std::fmt;

@@ -147,7 +147,7 @@ impl Applier {
         let has_stepped = clock.date_ahead_us != self.keyspace.state.clock.date_ahead_us;
         let last = std::mem::replace(&mut self.keyspace.state.clock, clock);
         self.keyspace.state.slot = slot;
-        self.keyspace.state.lock_tally.changes.clear();
+        self.keyspace.state.lock_tally.begin_batch();
         self.keyspace.state.locking.work = 0;
         let delay = self.with_postponed_renewals(Delay { has_new_master, ..delay });
         self.spare_leases(&stamp, last.log_time_us, delay);

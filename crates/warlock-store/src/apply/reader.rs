@@ -1,6 +1,7 @@
 //! Answers reads outside the log, on any thread.
 
 pub(crate) mod etcd;
+pub(crate) mod locks;
 #[cfg(feature = "conformance")]
 mod shorthands;
 pub(crate) mod statistics;

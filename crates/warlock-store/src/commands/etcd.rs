@@ -13,7 +13,7 @@ use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use super::etcd_syntax::{has_verb, puts_nothing};
 use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, rows, write};
 use super::step::{Host, Step};
-use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse, to_usize};
+use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse, reply_bytes, to_usize};
 
 const SINCE: &str = "0.3.0";
 const ALONE: &str = "noscript no_multi";
@@ -53,7 +53,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .usage("<GRANT lease seconds [FROM address] | RENEW lease | REVOKE lease>"),
     read("etcd.lease_ro", -2, describe_leases, ALONE, "etcd")
         .docs(SINCE, "O(N) for N leases or keys", "List the leases of etcd keys, or describe one")
-        .usage("<LIST | TTL lease [KEYS] | LOCKS pattern [COUNT count]>"),
+        .usage("<LIST | TTL lease [KEYS] | LOCKS pattern [COUNT count] [WITHOWNERS]>"),
     read("etcd.login", 2, login, ALONE, "etcd")
         .light()
         .docs(SINCE, "O(1)", "Tell whether an etcd client with this user name has to log in")
@@ -139,7 +139,8 @@ fn describe_leases(step: &mut Step<'_, '_, '_>) -> Outcome {
     } else if step.scope.shared.has(Feature::EtcdLockListing) && args.takes("LOCKS") {
         let pattern = Pattern::parse(args.next()?).ok_or("ERR the pattern is too slow to match")?;
         let most = if args.takes("COUNT") { to_usize(args.next_positive()?) } else { usize::MAX };
-        args.end().and_then(|()| list_locks(step, &space, &pattern, most))
+        let has_owners = step.scope.shared.has(Feature::EtcdOwners) && args.takes("WITHOWNERS");
+        args.end().and_then(|()| list_locks(step, &space, &pattern, most, has_owners))
     } else {
         Err(SYNTAX)
     }
@@ -180,12 +181,14 @@ fn list_leases(step: &mut Step<'_, '_, '_>, space: &Space) -> Outcome {
 }
 
 /// Replies the first locks whose keys the user may read (A5). Each is its name and its contenders,
-/// the holder first: the lease as `etcdctl` shows it, the revision, and the milliseconds to live.
+/// the holder first: the lease as `etcdctl` shows it, the revision, the milliseconds to live, and
+/// the owner if it `has_owners`.
 fn list_locks(
     step: &mut Step<'_, '_, '_>,
     space: &Space,
     pattern: &Pattern,
     most: usize,
+    has_owners: bool,
 ) -> Outcome {
     step.scope.release()?;
     step.scope.work(space.leased_keys())?;
@@ -195,23 +198,28 @@ fn list_locks(
         pattern.matches(queue[0].name) && queue.iter().all(|it| visibility.shows(it.key))
     });
     let queues = Vec::from_iter(queues.take(most));
-    let mut deadlines_ms = Vec::new();
+    let mut leases = Vec::new();
     for contender in queues.iter().copied().flatten() {
         let session = leases::session(step.scope, space, contender.lease)?;
-        deadlines_ms.push(session.map_or(0, |it| it.deadline_ms));
+        leases.push(session.map_or((0, None), |it| (it.deadline_ms, Some(it.user))));
         step.scope.release()?;
     }
-    let (mut deadlines_ms, now_ms) = (deadlines_ms.into_iter(), step.scope.moment.now_ms());
+    let (mut leases, now_ms) = (leases.into_iter(), step.scope.moment.now_ms());
+    let (access, _) = step.scope.asker();
     step.reply.array(queues.len());
     for queue in queues {
         step.reply.array(2);
         step.reply.bulk(queue[0].name);
         step.reply.array(queue.len());
-        for (contender, deadline_ms) in queue.iter().zip(&mut deadlines_ms) {
-            step.reply.array(3);
+        for (contender, (deadline_ms, user)) in queue.iter().zip(&mut leases) {
+            step.reply.array(3 + usize::from(has_owners));
             step.reply.bulk(format!("{:016x}", contender.lease).as_bytes());
             step.reply.integer(contender.created);
             step.reply.integer(deadline_ms.saturating_sub(now_ms).cast_signed());
+            if has_owners {
+                let owner = user.map(|user| space.owner_of(contender, user, &access));
+                reply_bytes(owner.as_ref().map(String::as_bytes), step.reply);
+            }
         }
     }
     Ok(())

@@ -104,12 +104,17 @@ fn judge_as(
     if account.is_unrestricted() {
         return Ok(());
     }
+    with_request(words, |request| authorize(account, spec, &request, db))
+}
+
+/// Lends the request that has these words.
+pub(crate) fn with_request<T>(words: &[&[u8]], act: impl FnOnce(Request<'_>) -> T) -> T {
     let (bytes, mut spans, mut end) = (words.concat(), RequestSpans::default(), 0);
     for word in words {
         spans.push(end..end + word.len());
         end += word.len();
     }
-    authorize(account, spec, &spans.request(&bytes), db)
+    act(spans.request(&bytes))
 }
 
 impl CommandSpec {
@@ -134,7 +139,7 @@ impl CommandSpec {
     }
 
     /// Like [`Self::visible_values`], without the selectors that these categories rule out.
-    pub(super) fn visible_etcd_keys(asker: Asker, request: Request<'_>) -> KeyVisibility {
+    pub(crate) fn visible_etcd_keys(asker: Asker, request: Request<'_>) -> KeyVisibility {
         let spec = lookup(request.name());
         KeyVisibility::of(asker, |it| {
             spec.is_some_and(|spec| {
@@ -145,7 +150,7 @@ impl CommandSpec {
 
     /// The keys whose values `request` may list. A selector that allows only other commands on a
     /// key, such as `EXISTS`, reveals its name but not its value.
-    pub(super) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
+    pub(crate) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
         let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
         KeyVisibility::of(asker, |selector| {
             spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))

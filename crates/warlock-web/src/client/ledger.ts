@@ -11,6 +11,7 @@ import type { LockEvents } from './events.js';
 import { now, type Claim, type Listing } from './lease.js';
 import type { Pipeline } from './pipeline.js';
 import { IDLE_MS, type Session, type Sessions } from './session.js';
+import { processName } from './system.js';
 
 /** The pause between two listings while requests wait, with events and without. */
 const AUDIT_MS = 2000;
@@ -73,8 +74,9 @@ export class Ledgers {
   }
 
   async #open(ttl: number, alone: boolean): Promise<Ledger> {
-    const session = await this.sessions.open({ ttl, name: 'warlock-web' }, true);
-    const ledger = new Ledger(this, session, alone);
+    const name = await processName();
+    const session = await this.sessions.open({ ttl, name }, true);
+    const ledger = new Ledger(this, session, alone, name);
     this.#all.add(ledger);
     onAbort([ledger.session.signal], () => this.#all.delete(ledger));
     return ledger;
@@ -83,7 +85,7 @@ export class Ledgers {
 
 export class Ledger {
   readonly #requests = new Map<string, Request>();
-  readonly #label = `web-${randomId()}`;
+  readonly #label: string;
   #serial = 0;
   /** It is new, or has requests. */
   #isTaken = true;
@@ -103,7 +105,9 @@ export class Ledger {
     readonly session: Session,
     /** Whether its locks have a longest hold, so that it has one at a time. */
     private readonly isForOne: boolean,
+    name: string,
   ) {
+    this.#label = `${name}-${randomId()}`;
     onAbort([session.signal], () => {
       clearTimeout(this.#audit?.timer);
       clearInterval(this.#anchor);

@@ -35,6 +35,7 @@ export interface Modules {
   };
   http: Client;
   https: Client;
+  os: { hostname(): string };
   path: { resolve(path: string): string };
   stream: { Readable: { toWeb(stream: Incoming): ReadableStream } };
   tls: { createSecureContext(options: Pems): unknown };
@@ -49,6 +50,7 @@ export interface Modules {
 
 interface Process {
   versions?: { node?: string };
+  pid: number;
   hrtime: { bigint(): bigint };
   emitWarning(text: string): void;
 }
@@ -83,6 +85,9 @@ export interface Route {
 /** Connections stay open for so long without a request. They do not keep Node from exiting. */
 const KEPT_MS = 5000;
 
+/** An owner has at most 256 characters. */
+const HOST_LENGTH_MAX = 128;
+
 const transports = new Map<string, Promise<{ client: Client; agent: object }>>();
 
 const found = (globalThis as { process?: Process }).process;
@@ -94,6 +99,18 @@ export const nodeProcess =
 export function builtin<Name extends keyof Modules>(name: Name): Promise<Modules[Name]> {
   const specifier = ['node', name].join(':');
   return import(/* @vite-ignore */ /* webpackIgnore: true */ specifier) as Promise<Modules[Name]>;
+}
+
+let named: Promise<string> | undefined;
+
+/** How operators find this process, such as `warlock-web:4711@batch-7`. A page has no such name. */
+export function processName(): Promise<string> {
+  const name = async (pid: number) => {
+    const host = (await builtin('os')).hostname().replace(/[^!-~]/g, '');
+    return `warlock-web:${pid}@${host.slice(0, HOST_LENGTH_MAX)}`;
+  };
+  const found = () => nodeProcess && name(nodeProcess.pid).catch(() => undefined);
+  return (named ??= Promise.resolve(found()).then((it) => it ?? 'warlock-web'));
 }
 
 /** The addresses of the name in a URL. A browser keeps them to itself. */

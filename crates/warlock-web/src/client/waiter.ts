@@ -13,6 +13,9 @@ import { encode, type Word } from './words.js';
 const RETRY_MS = 250;
 const PAUSE_MAX_MS = 2 ** 30;
 
+/** How long a request that has given up looks for the holder. */
+const HOLDER_PATIENCE_MS = 1000;
+
 export interface Terms {
   also: readonly string[];
   shared: boolean | undefined;
@@ -65,8 +68,27 @@ export class Waiter {
       if (request.token) return request.token;
       if (!mayWait) break;
     }
-    const names = [request.name, ...this.terms.also].join(' or ');
-    throw new WarlockError('lock-held', `${names} is held`, 'not-executed', 409);
+    const names = [request.name, ...this.terms.also];
+    const holder = over.aborted ? undefined : await this.#holder(names);
+    if (request.token) return request.token;
+    const detail = holder ?? `${names.join(' or ')} is held`;
+    throw new WarlockError('lock-held', detail, 'not-executed', 409);
+  }
+
+  /** Describes the oldest holder of the first name that has one, if that is found out in time. */
+  async #holder(names: string[]): Promise<string | undefined> {
+    const done = new Ending();
+    const find = async () => {
+      for (const name of names) {
+        const reply = await this.ledger.owner.requests.send(encode(['LOCK.INFO', name]), 'read');
+        const [first] = (reply['result'] as { holders: { owner: string; age: number }[] }).holders;
+        if (first)
+          return `${name} is held by ${first.owner}, for ${(first.age / 1000).toFixed(1)} s`;
+      }
+      return undefined;
+    };
+    const late = pause(HOLDER_PATIENCE_MS, done).then(() => undefined);
+    return Promise.race([find().catch(() => undefined), late]).finally(() => done.abort());
   }
 
   get #leftMs(): number {

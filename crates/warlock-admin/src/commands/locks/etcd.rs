@@ -1,9 +1,13 @@
 //! The locks and elections of etcd clients, for `locks`.
 
 use serde::Serialize;
-use warlock_client::{Client, Command, Value};
+use serde_json::json;
+use warlock_client::{Client, Command, Error, Value};
 use warlock_errors::ErrorCode;
 
+use crate::cluster::query::describe;
+use crate::cluster::status::Status;
+use crate::output::Output;
 use crate::output::failure::Failure;
 
 #[derive(Serialize)]
@@ -20,20 +24,48 @@ pub(super) struct Contender {
     /// The revision that has created its key.
     pub(super) revision: i64,
     pub(super) ttl_ms: u64,
+    /// Its lease, user, address and candidate. Feature version 5 does not tell them.
+    owner: Option<String>,
+}
+
+impl Contender {
+    pub(super) fn shown(&self) -> String {
+        self.owner.clone().unwrap_or_else(|| format!("lease {}", self.lease))
+    }
 }
 
 pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
     let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern]);
-    let locks: Vec<Value> = client.query(&command).await?;
+    let locks: Vec<Value> = match client.query(&command.clone().arg("WITHOWNERS")).await {
+        Err(Error::Server(text)) if text.starts_with("ERR ") => client.query(&command).await?,
+        locks => locks?,
+    };
     locks.iter().map(|it| lock(it).ok_or_else(|| Failure::unexpected("ETCD.LEASE_RO"))).collect()
 }
 
-/// The same, with none for a user without the right to etcd keys.
-pub(super) async fn visible(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
+/// The same, with none for a user without the right to etcd keys, who is told so.
+pub(super) async fn visible(
+    client: &Client,
+    pattern: &str,
+    output: &Output,
+) -> Result<Vec<EtcdLock>, Failure> {
     match locks(client, pattern).await {
-        Err(failure) if failure.code == ErrorCode::NoPerm => Ok(Vec::new()),
+        Err(failure) if failure.code == ErrorCode::NoPerm => {
+            if has_leases(client).await == Some(true) {
+                let text =
+                    "this user may not see the locks of etcd clients: it needs +etcd.lease_ro";
+                output.remark(&format!("note: {text}"), &json!({ "note": text }));
+            }
+            Ok(Vec::new())
+        }
         result => result,
     }
+}
+
+/// Whether etcd clients may hold locks, if the user may see the status.
+pub(super) async fn has_leases(client: &Client) -> Option<bool> {
+    let status = describe::<Status>(client, "STATUS").await.ok()?;
+    Some(status.etcd.is_some_and(|it| it.leases > 0))
 }
 
 fn lock(reply: &Value) -> Option<EtcdLock> {
@@ -45,9 +77,15 @@ fn lock(reply: &Value) -> Option<EtcdLock> {
 
 fn contender(reply: &Value) -> Option<Contender> {
     let Value::Array(fields) = reply else { return None };
-    let [Value::Bulk(lease), Value::Integer(revision), Value::Integer(ttl_ms)] = &fields[..] else {
+    let [Value::Bulk(lease), Value::Integer(revision), Value::Integer(ttl_ms), rest @ ..] =
+        &fields[..]
+    else {
         return None;
     };
     let lease = String::from_utf8_lossy(lease).into();
-    Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs() })
+    let owner = match rest {
+        [Value::Bulk(owner)] => Some(String::from_utf8_lossy(owner).into()),
+        _ => None,
+    };
+    Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs(), owner })
 }

@@ -1,8 +1,9 @@
-//! `lock`, `locks`, `sessions` and `force-unlock`.
+//! `lock`, `locks`, `history`, `sessions` and `force-unlock`.
 
 mod channel;
 mod etcd;
 mod family;
+mod history;
 mod hold;
 mod program;
 mod run;
@@ -18,8 +19,6 @@ use warlock_errors::{AdminExit, ErrorCode};
 
 use self::etcd::EtcdLock;
 use crate::cli::LockAction;
-use crate::cluster::query::describe;
-use crate::cluster::status::Status;
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
 use crate::output::{Output, counted, printable, render, render_by_first};
@@ -39,11 +38,11 @@ pub(super) async fn run(
         }
         LockAction::Locks { pattern } => {
             let client = ready_node(client).await?;
-            show_locks(
-                &client.locks(pattern).await?,
-                &etcd::visible(&client, pattern).await?,
-                output,
-            );
+            let native = client.locks(pattern).await?;
+            show_locks(&native, &etcd::visible(&client, pattern, output).await?, output);
+        }
+        LockAction::History(request) => {
+            history::run(request, &ready_node(client).await?, output).await?;
         }
         LockAction::Sessions => show_sessions(&ready_node(client).await?.sessions().await?, output),
         LockAction::ForceUnlock { name, reason, token } => {
@@ -77,10 +76,8 @@ async fn etcd_lock_left(client: &Client, name: &str) -> Option<String> {
             format!("an etcd client holds it: free it with `etcdctl lease revoke {lease}`")
         }),
         Err(failure) => {
-            let status = describe::<Status>(client, "STATUS").await;
-            let has_no_lease = status.is_ok_and(|it| it.etcd.is_none_or(|it| it.leases == 0));
             let why = failure.message;
-            (!has_no_lease)
+            (etcd::has_leases(client).await != Some(false))
                 .then(|| format!("an etcd client may hold one that this user cannot see: {why}"))
         }
     }
@@ -137,7 +134,7 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
                 printable(&lock.name),
                 if place == 0 { "holds" } else { "waits" }.to_owned(),
                 "etcd".to_owned(),
-                printable(&format!("lease {}", contender.lease)),
+                printable(&contender.shown()),
                 if place == 0 { contender.revision.to_string() } else { "-".to_owned() },
                 "-".to_owned(),
                 time(Duration::from_millis(contender.ttl_ms)),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
-use warlock_client::{Client, Error, Guard, Loss, Options, Session};
+use warlock_client::{Client, Error, Guard, LockInfo, Loss, Options, Session};
 use warlock_errors::ErrorCode;
 
 use super::channel::Report;
@@ -63,9 +63,11 @@ pub(super) async fn run(
         signal = signals.next() => Ok(Waited::Interrupted(signal)),
     };
     output.progress_end();
+    let mut held = None;
     let result = match waited {
         Ok(Waited::NotGranted) => Err(not_granted(request, &client, usual).await),
-        Ok(Waited::Granted(ref guard)) => {
+        Ok(Waited::Granted(guard)) => {
+            let guard = held.insert(guard);
             if output.json {
                 output.remark("", &json!({ "lock": request.name, "token": guard.token().0 }));
             }
@@ -74,9 +76,16 @@ pub(super) async fn run(
         Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw()).into()),
         Err(failure) => Err(failure),
     };
-    // If the request is lost, the session expires with its TTL.
+    let end = async {
+        // The history would show a lock that ends with its session as lost.
+        if let (Some(guard), Ok(_)) = (held, &result) {
+            let _ends_with_session = guard.release().await;
+        }
+        session.close().await
+    };
+    // If the requests are lost, the session expires with its TTL.
     tokio::select! {
-        _closed = timeout(FAILOVER_MAX + usual, session.close()) => {}
+        _closed = timeout(FAILOVER_MAX + usual, end) => {}
         _ = signals.next() => {}
     }
     result
@@ -235,17 +244,20 @@ fn name() -> String {
 /// A wait outlasts an outage, so its end does not tell whether others had the lock.
 async fn not_granted(request: &LockRequest, client: &Client, usual: Duration) -> Failure {
     let question = warlock_client::Command::new("LOCK.INFO").arg(&request.name);
-    if let Err(error) = client.call_within(&question, FAILOVER_MAX + usual).await
-        && !error.is_denied()
-    {
-        return error.into();
-    }
+    let holder = match client.call_within(&question, FAILOVER_MAX + usual).await {
+        Ok(reply) => {
+            LockInfo::read(request.name.as_bytes(), reply).ok().and_then(|it| it.obstacle())
+        }
+        Err(error) if error.is_denied() => None,
+        Err(error) => return error.into(),
+    };
+    let holder = holder.map_or_else(String::new, |it| format!(": {it}"));
     let how = if request.wait == Some(Duration::ZERO) {
         "is not free"
     } else {
         "was not granted in time"
     };
-    Failure::new(ErrorCode::LockBusy, format!("the lock {} {how}", request.name))
+    Failure::new(ErrorCode::LockBusy, format!("the lock {} {how}{holder}", request.name))
 }
 
 pub(super) fn not_started(error: &io::Error) -> Failure {

@@ -55,6 +55,11 @@ pub(super) struct LockTotals {
     pub(super) waiting: u64,
     pub(super) sessions: u64,
     pub(super) longest_wait_ms: u64,
+    /// The parts of `held` and `waiting` that are of etcd clients.
+    #[serde(default)]
+    pub(super) etcd_held: u64,
+    #[serde(default)]
+    pub(super) etcd_waiting: u64,
 }
 
 /// A lock with the first of its holders and waiters.

@@ -148,6 +148,12 @@ fn draw_locks(
     if let Some(it) = sample.lock_totals {
         let sessions = counted(it.sessions, "session");
         line.push_span(format!(": {} held, {} waiting, {sessions}", it.held, it.waiting));
+        if it.etcd_held > 0 {
+            line.push_span(format!(
+                "; of etcd: {} held, {} waiting",
+                it.etcd_held, it.etcd_waiting
+            ));
+        }
     }
     if sample.locks.len() >= LOCKS_MAX {
         line.push_span(format!("; the {LOCKS_MAX} with the longest waits"));
@@ -157,6 +163,9 @@ fn draw_locks(
         let text = match (&sample.locks_error, selection.is_some_and(|it| !it.filter.is_empty())) {
             (Some(error), _) => format!("Not known: {}", plain(error)),
             (None, true) => "No lock with waiters matches the filter.".to_owned(),
+            (None, false) if sample.lock_totals.is_some_and(|it| it.etcd_waiting > 0) => {
+                "Clients of etcd wait: `warlock-admin locks` lists them.".to_owned()
+            }
             (None, false) => "No request waits for a lock.".to_owned(),
         };
         return Paragraph::new(text).dim().wrap(Wrap { trim: true }).render(area, buffer);

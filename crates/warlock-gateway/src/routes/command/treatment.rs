@@ -18,8 +18,8 @@ const WAITING_WITH_BLOCK: &str = "lock.acquire xread xreadgroup";
 
 /// They may take long, or concern the node.
 const ALONE: &str = "acl bgrewriteaof bgsave client cluster command config debug info key.prefix \
-    key.range keys lastsave latency lock.force lock.list lolwut memory migrate module randomkey \
-    role save sentinel session.close session.list shutdown slowlog warlock";
+    key.range keys lastsave latency lock.force lock.history lock.list lolwut memory migrate module \
+    randomkey role save sentinel session.close session.list shutdown slowlog warlock";
 const ALONE_WITH_COUNT: &str = "hscan scan sscan zscan";
 
 /// They run the command that follows their two arguments.

@@ -13,7 +13,7 @@ use warlock_bridge::problem::invalid;
 
 use super::{OWN, VERSION, join};
 use crate::description::complete_paths;
-use crate::routes::{command, keys, listing, locks, nodes, sessions};
+use crate::routes::{command, history, keys, listing, locks, nodes, sessions};
 use crate::{Budget, Gateway, Node, Peer, feeds, logins, server};
 
 const SUMMARY: &str = "Keys, locks, sessions, commands and feeds of a Warlock cluster. Any node \
@@ -67,6 +67,7 @@ fn the_file_describes_the_handlers() {
         keys::description(),
         listing::description(),
         locks::description(),
+        history::description(),
         sessions::description(),
         command::description(),
         nodes::description(),

@@ -10,6 +10,7 @@ use warlock_data::log::entry::User;
 use super::leases;
 use super::space::{Head, Space, WHOLE};
 use super::version::{Version, sought};
+use crate::keyspace::locks::changes::{EtcdMove, LockChange};
 use crate::keyspace::scope::Scope;
 
 /// Begins an import, in place of one that has not ended. Returns the revision that its keys will be
@@ -72,6 +73,7 @@ pub fn end(scope: &mut Scope<'_>, run: i64) -> Outcome {
         place = space.places_of(id).end;
     }
     Space::edit(scope, |space| space.head.import = None);
+    scope.state_mut().lock_tally.changes.push(LockChange::Etcd(Box::new(EtcdMove::Imported)));
     Ok(())
 }
 

@@ -9,11 +9,13 @@ use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{
     ETCD_ADDRESS_LENGTH, ETCD_KEYS_AT_ONCE, ETCD_TTL_S_MIN, LOCK_TTL_MS_MAX,
 };
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
 use super::addresses;
 use super::compaction::edit_deleting;
+use super::contenders::Cause;
 use super::space::{Space, WHOLE};
 use crate::features::locks::{Locks, Session};
 use crate::keyspace::scope::Scope;
@@ -58,6 +60,7 @@ pub(super) fn open(
     let ttl = ttl.clamp(ETCD_TTL_S_MIN, (LOCK_TTL_MS_MAX / 1000).cast_signed());
     let number =
         Locks::with(scope, |locks| locks.sessions().open(b"", ttl.cast_unsigned() * 1000, user))?;
+    let has_address = user != User::ANONYMOUS || scope.shared.has(Feature::EtcdOwners);
     Space::edit(scope, |space| {
         // The numbers of sessions never repeat, not even after a restore.
         id = if id == 0 { number.cast_signed() } else { id };
@@ -65,7 +68,7 @@ pub(super) fn open(
             id += 1;
         }
         let mut element = [id.to_be_bytes(), number.to_be_bytes()].concat();
-        if user != User::ANONYMOUS && !address.is_empty() {
+        if has_address && !address.is_empty() {
             element.extend((user.0 as u64).to_be_bytes().iter().chain(address));
         }
         space.leases.add(&element);
@@ -90,7 +93,7 @@ pub fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i64> {
 pub fn lessee(scope: &mut Scope<'_>, id: i64, address: &[u8]) -> Outcome<Lessee> {
     let space = Space::of(scope)?;
     scope.release()?;
-    Ok(match space.grant_of(id) {
+    Ok(match space.grant_of(id).filter(|(user, _)| *user != User::ANONYMOUS) {
         Some((user, at)) if at == address || addresses::has(scope, user, address)? => {
             Lessee::User(user)
         }
@@ -145,9 +148,14 @@ pub(crate) fn id_in(name: &[u8]) -> Option<i64> {
 
 /// Ends the lease of a session, if it has one, and deletes its keys in one revision. Returns how
 /// many.
-pub fn end(scope: &mut Scope<'_>, number: u64, name: &[u8]) -> Outcome<u64> {
+pub(crate) fn end(
+    scope: &mut Scope<'_>,
+    (number, name): (u64, &[u8]),
+    cause: Cause,
+) -> Outcome<u64> {
     let Some(id) = of_session(scope, number, name)?.map(|(_, id)| id) else { return Ok(0) };
     Ok(edit_deleting(scope, |space| {
+        space.moves.cause = cause;
         let keys = Vec::from_iter(space.keys_of(id).map(Vec::from));
         keys.iter().skip(mutant!(KeyOutlivesLease).into()).for_each(|key| space.delete(key));
         space.leases.delete(&id.to_be_bytes(), false);
@@ -182,8 +190,8 @@ impl Space {
         self.lease(id)?.first_chunk().copied().map(u64::from_be_bytes)
     }
 
-    /// The user of a lease, and the address of its grant. An imported or anonymous one has neither.
-    fn grant_of(&self, id: i64) -> Option<(User, &[u8])> {
+    /// The user of a lease, and the address of its grant. An imported one has neither.
+    pub(super) fn grant_of(&self, id: i64) -> Option<(User, &[u8])> {
         let (user, address) = self.lease(id)?[size_of::<u64>()..].split_first_chunk()?;
         Some((User(u64::from_be_bytes(*user).try_into().ok()?), address))
     }

@@ -20,7 +20,7 @@ mod version;
 
 pub use self::changes::{ChangesQuery, reply_changes};
 pub use self::compaction::{compact, note_restore};
-pub use self::contenders::Contender;
+pub use self::contenders::{Contender, all_contenders};
 pub use self::space::Space;
 pub use self::version::Version;
 use warlock_data::base::limits::{ETCD_COMPACTED_PER_BATCH, ETCD_OUTAGE_US, PARTS};

@@ -11,6 +11,7 @@ use warlock_data::value::{Encoding, Value, View};
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
+use super::contenders::Moves;
 use super::span::Span;
 use super::version::{Sought, Version, sought, sought_at};
 use crate::keyspace::counts::EtcdCounts;
@@ -29,8 +30,8 @@ pub struct Space {
     pub(super) changes: Tree,
     /// The id of a lease, and one of its keys.
     pub(super) leased: Tree,
-    /// The id of a lease, and the number of its session. If a user was granted it at a known
-    /// address, the number of that user and the address follow.
+    /// The id of a lease, and the number of its session. If it was granted at a known address,
+    /// the number of its user and the address follow.
     pub(super) leases: Tree,
     /// Has the head as its only element.
     stored_head: Tree,
@@ -38,6 +39,8 @@ pub struct Space {
     made: u32,
     /// The log time of this step.
     pub(super) now_us: u64,
+    /// What this step has done to locks and elections.
+    pub(super) moves: Moves,
 }
 
 #[derive(Clone, Copy, Debug, SchemaRead, SchemaWrite)]
@@ -91,10 +94,12 @@ impl Space {
         let result = scope.within(PARTS, |scope| {
             scope.edit(scope.key(ETCD.as_bytes()), |space: &mut Self| {
                 space.now_us = now_us;
-                Ok(edit(space))
+                Ok((edit(space), std::mem::take(&mut space.moves)))
             })
         });
-        result.expect(WHOLE)
+        let (result, moves) = result.expect(WHOLE);
+        moves.report(scope.state_mut());
+        result
     }
 
     /// Gives a key a new version, in which `None` keeps a field. Returns the replaced one, encoded.
@@ -114,6 +119,10 @@ impl Space {
         let new = Version { key: key.into(), value, created, revision, number, lease };
         self.current.put(&start, &new.encode());
         self.attach(key, old.lease, lease);
+        if old.lease != lease {
+            self.note_leaving(key, old.lease, created);
+        }
+        self.note_joining(&new);
         replaced.inspect(|old| _ = self.past.add(old))
     }
 
@@ -121,11 +130,14 @@ impl Space {
     pub(super) fn delete(&mut self, key: &[u8]) {
         let (revision, past) = (self.note_change(key, -1), &mut self.past);
         past.add(&Version { key: key.into(), revision, ..Version::default() }.encode());
-        let lease = self.current.swap(&sought(key), None, |old| {
+        let old = self.current.swap(&sought(key), None, |old| {
             past.add(old);
-            Version::decode(old).lease
+            let Version { lease, created, .. } = Version::decode(old);
+            (lease, created)
         });
-        self.attach(key, lease.expect("a deleted key exists"), 0);
+        let (lease, created) = old.expect("a deleted key exists");
+        self.attach(key, lease, 0);
+        self.note_leaving(key, lease, created);
     }
 
     /// Moves a key from one lease to another.
@@ -207,7 +219,8 @@ impl<'a> View<'a> for Space {
             stored_head.get(0).and_then(|it| wincode::deserialize(it.strip_prefix(HEAD)?).ok());
         let is_held = stored_head.get(0).is_some_and(|it| it.len() > HEAD_LENGTH);
         let head = Head { is_held, ..head.expect(WHOLE) };
-        Self { head, current, past, changes, leased, leases, stored_head, made: 0, now_us: 0 }
+        let (made, now_us, moves) = (0, 0, Moves::default());
+        Self { head, current, past, changes, leased, leases, stored_head, made, now_us, moves }
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {

@@ -8,7 +8,8 @@ use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 
 use super::queues::Place;
-use super::{EXPIRED, Locks, Word};
+use super::{Locks, Word};
+use crate::keyspace::locks::changes::HoldEnd;
 
 pub(super) struct Admission<'s, 'a> {
     locks: Locks<'s, 'a>,
@@ -63,7 +64,7 @@ impl Admission<'_, '_> {
             (Some(0), _)
                 if !locks.claims().lasts(number, &claim)? && !mutant!(DeadWaiterGranted) =>
             {
-                locks.grants().leave(number, &claim, EXPIRED, &mut self.freed)?;
+                locks.grants().leave(number, &claim, HoldEnd::Expired, &mut self.freed)?;
             }
             (Some(0), None) => _ = locks.grants().hand_over(number, &mut claim)?,
             (missing, client) => {

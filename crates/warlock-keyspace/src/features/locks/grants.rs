@@ -10,9 +10,10 @@ use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
 use super::queues::Place;
-use super::{Claim, EXPIRED, FORCED, Locks, NO_SESSION, RELEASED, WHOLE, Word};
+use super::{Claim, Locks, NO_SESSION, WHOLE, Word};
 use crate::features::room::{self, Threshold};
 use crate::keyspace::Keyspace;
+use crate::keyspace::locks::changes::HoldEnd;
 use crate::keyspace::reserve::Need;
 
 /// What came of a request.
@@ -91,18 +92,28 @@ impl Grants<'_, '_> {
     /// Ends a grant for its holder.
     pub fn release(&mut self, token: u64, claim: &Claim) -> Outcome {
         self.locks.endings().note(&claim.names[0], &claim.owner)?;
-        self.end(token, claim, RELEASED)
+        self.end(token, claim, HoldEnd::Released)
     }
 
     /// Takes its names from a holder.
     pub fn force(&mut self, token: u64, claim: &Claim) -> Outcome {
-        self.end(token, claim, FORCED)?;
+        self.end(token, claim, HoldEnd::Forced)?;
         self.locks.endings().note(&claim.names[0], &claim.owner)
     }
 
     /// Ends a claim that waits, or that is over.
     pub fn withdraw(&mut self, number: u64, claim: &Claim) -> Outcome {
-        self.end(number, claim, EXPIRED)
+        let now_ms = self.locks.scope.moment.log_ms();
+        let has_time = claim.missing.is_none() && claim.deadline_ms.is_none_or(|ms| ms > now_ms);
+        // Subscribers are told `expired` also if the session of such a holder was closed.
+        let end = match claim.session.filter(|_| has_time) {
+            Some(id) => {
+                self.locks.sessions().note_expiry(id);
+                HoldEnd::SessionExpired
+            }
+            None => HoldEnd::Expired,
+        };
+        self.end(number, claim, end)
     }
 
     /// Ends a claim whose client waits no more. Thousands may go at once, so those for which the
@@ -115,10 +126,10 @@ impl Grants<'_, '_> {
         }
     }
 
-    /// Ends a claim and admits the next. Subscribers are told this word if it was granted.
-    pub(super) fn end(&mut self, number: u64, claim: &Claim, word: &'static str) -> Outcome {
+    /// Ends a claim and admits the next. If it was granted, its hold has this `end`.
+    pub(super) fn end(&mut self, number: u64, claim: &Claim, end: HoldEnd) -> Outcome {
         let mut freed = BTreeSet::new();
-        self.leave(number, claim, word, &mut freed)?;
+        self.leave(number, claim, end, &mut freed)?;
         if freed.is_empty() { Ok(()) } else { self.locks.admission(freed).run() }
     }
 
@@ -127,7 +138,7 @@ impl Grants<'_, '_> {
         &mut self,
         number: u64,
         claim: &Claim,
-        word: &'static str,
+        end: HoldEnd,
         freed: &mut BTreeSet<Word>,
     ) -> Outcome {
         let is_forced = self.locks.sweeps().is_forced(number, claim)?;
@@ -143,7 +154,7 @@ impl Grants<'_, '_> {
                 freed.insert(name.clone());
             }
         }
-        self.locks.notices().ended(number, claim, if is_forced { FORCED } else { word });
+        self.locks.notices().ended(number, claim, if is_forced { HoldEnd::Forced } else { end });
         Ok(())
     }
 

@@ -1,9 +1,9 @@
-//! Tells blocked clients, subscribers, watchers and metrics what has become of a claim.
+//! Tells blocked clients, subscribers, watchers and the history what has become of a claim.
 
-use super::{Claim, EXPIRED, FORCED, Locks};
+use super::{Claim, Locks};
 use crate::keyspace::clients::Client;
-use crate::keyspace::counts::LockChange;
 use crate::keyspace::events::live::Subject;
+use crate::keyspace::locks::changes::{EndedHold, Forcing, HoldEnd, LockChange, push_word};
 use crate::keyspace::state::State;
 use crate::keyspace::visibility::{LOCK_CHANNEL, Named};
 
@@ -28,21 +28,39 @@ impl Notices<'_> {
     }
 
     pub(super) fn granted(&mut self, token: u64, claim: &Claim, waited_ms: Option<u64>) {
-        self.state.lock_tally.changes.push(LockChange::Granted { waited_ms });
+        self.state.lock_tally.changes.push(LockChange::Granted {
+            token,
+            user: claim.user,
+            waited_ms,
+        });
         self.announce(claim, "granted", Some(token));
     }
 
-    pub(super) fn ended(&mut self, number: u64, claim: &Claim, word: &'static str) {
+    pub(super) fn forcing(&mut self, name: &[u8], reason: &[u8]) {
+        let forcing = Forcing { name: name.into(), by: self.state.user, reason: reason.into() };
+        self.state.lock_tally.changes.push(LockChange::Forcing(Box::new(forcing)));
+    }
+
+    pub(super) fn ended(&mut self, number: u64, claim: &Claim, end: HoldEnd) {
         self.call(claim.client);
         if claim.missing.is_some() {
             return self.announce(claim, "withdrawn", None);
         }
-        self.state.lock_tally.changes.extend(match word {
-            EXPIRED => Some(LockChange::Expired),
-            FORCED => Some(LockChange::Forced),
-            _ => None,
-        });
-        self.announce(claim, word, Some(number));
+        let tally = &mut self.state.lock_tally;
+        let first = tally.words.len();
+        push_word(&mut tally.words, &claim.owner);
+        claim.names.iter().for_each(|name| push_word(&mut tally.words, name));
+        let is_own = |(id, _): &(u64, u64)| claim.session == Some(*id);
+        let expiry = tally.last_expiry.filter(|it| end == HoldEnd::SessionExpired && is_own(it));
+        tally.changes.push(LockChange::Ended(EndedHold {
+            token: number,
+            user: claim.user,
+            since_ms: claim.since_ms,
+            end,
+            renewed_ms: expiry.map(|(_, ms)| ms),
+            words: first..tally.words.len(),
+        }));
+        self.announce(claim, end.event(), Some(number));
     }
 
     /// Tells the owner of a claim, and of a grant also those who subscribe to its names.

@@ -147,6 +147,15 @@ impl Sessions<'_, '_> {
         self.locks.records().list(&numbered(BELONGINGS, id), number, is_listed)
     }
 
+    /// Remembers for the history when a session that is over was last renewed. It counts no work.
+    pub(super) fn note_expiry(&mut self, id: u64) -> Option<u64> {
+        let (key, scope) = (numbered(SESSION, id), &mut *self.locks.scope);
+        let session = Session::decode(&scope.string(scope.key(&key)).ok()??.bytes())?;
+        let renewed_ms = session.deadline_ms.checked_sub(session.ttl_ms).filter(|ms| *ms > 0)?;
+        scope.state_mut().lock_tally.last_expiry = Some((id, renewed_ms));
+        Some(renewed_ms)
+    }
+
     /// Begins the removal of a session. None of its claims is granted from here on.
     pub(super) fn mark_over(&mut self, id: u64, session: &mut Session) {
         let old_ms = session.due_ms();

@@ -16,11 +16,12 @@ use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 
 use super::records::{encoded, number_of, numbered};
-use super::{Claim, EXPIRED, Locks, RELEASED, WHOLE};
+use super::{Claim, Locks, WHOLE};
 use crate::features::etcd::leases;
 use crate::features::shadows;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
+use crate::keyspace::locks::changes::HoldEnd;
 use crate::keyspace::locks::deadlines::Lease;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::stats::Deadlines;
@@ -67,7 +68,7 @@ impl Sweeps<'_, '_> {
 
     /// Closes a session. Returns whether nothing is left of it; otherwise the sweep has its number.
     pub fn close(&mut self, id: u64) -> Outcome<bool> {
-        self.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })
+        self.dissolve(id, HoldEnd::SessionClosed, &mut { DISSOLVED_AT_ONCE })
     }
 
     /// Has a client called at the end of a sweep.
@@ -114,7 +115,8 @@ impl Sweeps<'_, '_> {
                 None => {
                     let (mut own, is_paced) =
                         (DISSOLVED_AT_ONCE, self.locks.has(Feature::LockSweeps));
-                    self.dissolve(number, EXPIRED, if is_paced { &mut own } else { &mut most })?;
+                    let most = if is_paced { &mut own } else { &mut most };
+                    self.dissolve(number, HoldEnd::SessionExpired, most)?;
                 }
             }
             most = most.saturating_sub(1);
@@ -151,14 +153,16 @@ impl Sweeps<'_, '_> {
 
     /// Takes a session apart, as far as `most` keys and claims and the time go. Its keys go first:
     /// who gets one of its locks finds none of them. Returns whether nothing is left.
-    fn dissolve(&mut self, id: u64, mut word: &'static str, most: &mut usize) -> Outcome<bool> {
+    fn dissolve(&mut self, id: u64, mut end: HoldEnd, most: &mut usize) -> Outcome<bool> {
         let is_paced = self.locks.has(Feature::LockSweeps);
         let mut session = self.locks.sessions().record(id)?.expect(WHOLE);
-        if session.ttl_ms == 0 || (word == RELEASED && is_paced) {
-            (session.ttl_ms, word) = (0, RELEASED);
+        if session.ttl_ms == 0 || (end == HoldEnd::SessionClosed && is_paced) {
+            (session.ttl_ms, end) = (0, HoldEnd::SessionClosed);
         }
+        let has_expired = end == HoldEnd::SessionExpired;
+        let renewed_ms = if has_expired { self.locks.sessions().note_expiry(id) } else { None };
         self.locks.sessions().mark_over(id, &mut session);
-        let etcd_keys = leases::end(self.locks.scope, id, &session.name)?;
+        let etcd_keys = leases::end(self.locks.scope, (id, &session.name), (end, renewed_ms))?;
         self.locks.add_work(KEY_WORK * etcd_keys);
         let key_work = if is_paced { KEY_WORK } else { 0 };
         if self.locks.scope.shared.backend.is_remote() {
@@ -176,7 +180,7 @@ impl Sweeps<'_, '_> {
                 self.locks.add_work(key_work);
             } else if let Some(&number) = self.locks.sessions().claims_of(id, 1)?.first() {
                 match self.locks.claims().get(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
-                    Some(claim) => self.locks.grants().end(number, &claim, word)?,
+                    Some(claim) => self.locks.grants().end(number, &claim, end)?,
                     None => self.locks.sessions().list_claim(id, number, false)?,
                 }
             } else {

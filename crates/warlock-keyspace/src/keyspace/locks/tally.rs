@@ -2,7 +2,7 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::keyspace::counts::LockChange;
+use super::changes::LockChange;
 
 #[derive(Debug, Default)]
 pub struct LockTally {
@@ -16,6 +16,10 @@ pub struct LockTally {
     pub(crate) has_unstored_counters: bool,
     /// Those of the current batch.
     pub changes: Vec<LockChange>,
+    /// The owners and names of those changes.
+    pub words: Vec<u8>,
+    /// The session that was last found expired, and the log time of its last renewal.
+    pub(crate) last_expiry: Option<(u64, u64)>,
 }
 
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
@@ -32,21 +36,38 @@ pub(crate) struct LockCounters {
 pub struct LockTallyMark {
     counts: Counts,
     changes: usize,
+    words: usize,
 }
 
 type Counts = (u64, u64, Option<LockCounters>, bool);
 
 impl LockTally {
+    /// Forgets the changes of the last batch.
+    pub fn begin_batch(&mut self) {
+        self.changes.clear();
+        self.words.clear();
+    }
+
+    /// Whether the cluster has ever had a lock, a session or a lease.
+    pub const fn is_used(&self) -> bool {
+        self.counters.is_some()
+    }
+
     pub(crate) const fn counts(&self) -> Counts {
         (self.lines, self.forced, self.counters, self.has_unstored_counters)
     }
 
     pub(crate) const fn mark(&self) -> LockTallyMark {
-        LockTallyMark { counts: self.counts(), changes: self.changes.len() }
+        LockTallyMark {
+            counts: self.counts(),
+            changes: self.changes.len(),
+            words: self.words.len(),
+        }
     }
 
     pub(crate) fn take_back_to(&mut self, mark: LockTallyMark) {
         (self.lines, self.forced, self.counters, self.has_unstored_counters) = mark.counts;
         self.changes.truncate(mark.changes);
+        self.words.truncate(mark.words);
     }
 }

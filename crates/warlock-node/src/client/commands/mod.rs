@@ -12,6 +12,7 @@ mod connection;
 mod diagnostics;
 mod discovery;
 mod info;
+mod lock_history;
 mod login;
 mod maintenance;
 mod memory;
@@ -62,4 +63,5 @@ const ROWS: &[&[row::Row]] = &[
     acl::COMMANDS,
     warlock::COMMANDS,
     memory::COMMANDS,
+    lock_history::COMMANDS,
 ];

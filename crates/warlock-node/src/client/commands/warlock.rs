@@ -216,7 +216,7 @@ fn version(call: &mut Call<'_>) -> Outcome {
     call.bulk(&call.node.front.identity.version)
 }
 
-fn json(value: &impl Serialize, call: &mut Call<'_>) -> Outcome {
+pub(super) fn json(value: &impl Serialize, call: &mut Call<'_>) -> Outcome {
     let text = serde_json::to_vec(value);
     call.bulk(text.map_err(|error| format!("ERR cannot describe the cluster: {error}"))?)
 }

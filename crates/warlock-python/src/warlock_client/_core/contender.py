@@ -10,7 +10,7 @@ from redis.exceptions import NoPermissionError
 from ..errors import LockLost, LockTimeout, Unavailable
 from . import arguments
 from .client import Client
-from .connection import Command, checked, is_error
+from .connection import Command, checked, is_error, pairs
 from .ledger import Claim, Request
 from .native import log
 from .runtime import now
@@ -95,7 +95,8 @@ class Contender:
         try:
             while not await self._contend(deadline):
                 if now() >= deadline and not self.session.lease.loss():
-                    raise LockTimeout(f"lock {self.terms} was not free within {self.terms.wait} s")
+                    text = f"lock {self.terms} was not free within {self.terms.wait} s"
+                    raise LockTimeout(text + await self._holder())
         except GeneratorExit:
             raise  # A coroutine that is being destroyed cannot wait.
         except BaseException:
@@ -201,6 +202,19 @@ class Contender:
         self.hold_end = now() + self.terms.max_hold
         request.limit = self.hold_end, self._claim()
         return True
+
+    async def _holder(self) -> str:
+        """Names the oldest holder of the first name that has one, if the cluster tells in time."""
+        cluster, runtime = self.session.cluster, self.client.runtime
+        with suppress(RedisError):
+            for name in self.terms.names:
+                answer = await cluster.call(runtime, ["LOCK.INFO", name], timeout=cluster.patience)
+                for holder in map(pairs, pairs(checked(answer.reply))[b"holders"]):
+                    owner, age = holder[b"owner"].decode(), holder[b"age"] / 1000
+                    if owner != self.request.owner:
+                        shown = name.decode(errors="replace")
+                        return f": {owner} has held {shown!r} for {age:.1f} s"
+        return ""
 
     async def _ask(self) -> None:
         self.request.must_ask = False

@@ -9,9 +9,10 @@ use prometheus_client::encoding::{MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 use warlock_node::status::EtcdStatus;
-use warlock_node::{Histogram, Shared};
+use warlock_node::{Distribution, Shared};
+use warlock_store::HoldEnd;
 
-use super::Output;
+use super::{Output, lock_history};
 use crate::process::clock;
 
 /// The bounds of the buckets, as powers of two of microseconds: from 16 us to 8 s for commands and
@@ -25,14 +26,14 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let mut family =
         out.0.encode_descriptor("command_latency_seconds", help, None, MetricType::Histogram)?;
     for (kind, histogram) in [("read", &activity.reads), ("write", &activity.writes)] {
-        buckets(family.encode_family(&[("kind", kind)])?, histogram, LATENCIES)?;
+        buckets(family.encode_family(&[("kind", kind)])?, &histogram.read(), LATENCIES)?;
     }
     let syncs = AtomicU64::new(activity.syncs.read().count());
     out.counters(&[("wal_syncs", "Syncs of the write-ahead log", &syncs)])?;
     let (help, unit) = ("Duration of syncs of the write-ahead log", Some(&Unit::Seconds));
     let durations = out.0.encode_descriptor("wal_fsync", help, unit, MetricType::Histogram)?;
-    buckets(durations, &activity.syncs, LATENCIES)?;
-    let counts = shared.store.statistics().locks;
+    buckets(durations, &activity.syncs.read(), LATENCIES)?;
+    let counts = shared.lock_counts();
     let help = "Locks that are held, or reserved for a request that waits for other locks too";
     out.gauge("locks_held", help, counts.held)?;
     out.gauge(
@@ -44,15 +45,18 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let help = "Age of the oldest request that waits, or 0";
     out.seconds("locks_longest_wait_seconds", help, longest.as_secs_f64())?;
     out.gauge("sessions", "Open sessions", counts.sessions)?;
-    let locks = &activity.locks;
+    let meters = activity.locks.meters();
+    let expired = meters.ended(HoldEnd::Expired) + meters.ended(HoldEnd::SessionExpired);
+    let forced = meters.ended(HoldEnd::Forced);
     out.counters(&[
-        ("locks_granted", "Requests that got their locks", &locks.granted),
-        ("locks_expired", "Holders whose TTL or session ran out", &locks.expired),
-        ("locks_forced", "Holders that lost their locks to LOCK.FORCE", &locks.forced),
+        ("locks_granted", "Requests that got their locks", &meters.granted().into()),
+        ("locks_expired", "Holders whose TTL or session ran out", &expired.into()),
+        ("locks_forced", "Holders that lost their locks to LOCK.FORCE", &forced.into()),
     ])?;
     let help = "Time until the grant, of requests that had to wait";
     let waits = out.0.encode_descriptor("locks_wait_seconds", help, None, MetricType::Histogram)?;
-    buckets(waits, &locks.waits, WAITS)?;
+    buckets(waits, &meters.waits, WAITS)?;
+    lock_history::encode(out, &meters.users)?;
     etcd(out, shared.etcd_status().unwrap_or_default())
 }
 
@@ -67,10 +71,10 @@ fn etcd(out: &mut Output<'_>, status: EtcdStatus) -> fmt::Result {
 
 pub(super) fn buckets(
     mut encoder: MetricEncoder<'_>,
-    of: &Histogram,
+    distribution: &Distribution,
     powers: RangeInclusive<u32>,
 ) -> fmt::Result {
-    let (distribution, mut below) = (of.read(), 0);
+    let mut below = 0;
     let seconds = |micros| Duration::from_micros(micros).as_secs_f64();
     let bounded = powers.map(|power| (seconds(1 << power), distribution.at_most(1 << power)));
     let all = bounded.chain([(f64::MAX, distribution.count())]);

@@ -55,7 +55,7 @@ impl EtcdCollector {
         let (name, help) = ("network_peer_round_trip_time_seconds", "Round trip to a member");
         let mut family = out.0.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for (id, samples) in &*peers {
-            buckets(family.encode_family(&to(id))?, &samples.round_trips, LATENCIES)?;
+            buckets(family.encode_family(&to(id))?, &samples.round_trips.read(), LATENCIES)?;
         }
         Ok(())
     }
@@ -80,7 +80,7 @@ impl Collector for EtcdCollector {
         }
         let (name, help) = ("disk_wal_fsync_duration_seconds", "Duration of syncs of the log");
         let durations = out.0.encode_descriptor(name, help, None, MetricType::Histogram)?;
-        buckets(durations, &activity.syncs, LATENCIES)?;
+        buckets(durations, &activity.syncs.read(), LATENCIES)?;
         self.network(out)
     }
 }

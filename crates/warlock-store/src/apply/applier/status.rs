@@ -2,10 +2,11 @@
 
 use warlock_data::base::deadline::Clock;
 use warlock_data::base::limits::{ETCD_LEASED_MANY, ETCD_OUTAGE_US, LOCKS};
-use warlock_keyspace::features::feeds;
+use warlock_keyspace::features::{etcd, feeds};
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::clients::Clients;
-use warlock_keyspace::keyspace::counts::{EtcdCounts, LockChange};
+use warlock_keyspace::keyspace::counts::EtcdCounts;
+use warlock_keyspace::keyspace::locks::changes::{EtcdContender, LockChange};
 use warlock_keyspace::keyspace::reserve::Scarcity;
 use warlock_keyspace::keyspace::state::State;
 use warlock_resp::RequestSpans;
@@ -30,13 +31,42 @@ pub struct Status<'a> {
     pub has_leases: bool,
     /// The size of the key space of the etcd API.
     pub etcd: &'a EtcdCounts,
-    /// What has happened to requests for locks in the last batch.
-    pub lock_changes: &'a [LockChange],
     /// The clients that are blocked or subscribed, or have postponed entries.
     pub clients: &'a Clients,
 }
 
+/// What the last batch has done to locks.
+#[derive(Clone, Copy, Debug)]
+pub struct LockNews<'a> {
+    /// The first slot that is not applied.
+    pub next_slot: u64,
+    /// The time of that batch.
+    pub clock: Clock,
+    /// The cluster has had a lock, a session or a lease.
+    pub is_used: bool,
+    /// In their order.
+    pub changes: &'a [LockChange],
+    /// The owners and names of those changes.
+    pub words: &'a [u8],
+}
+
 impl Applier {
+    /// What the last batch has done to locks.
+    #[must_use]
+    #[inline]
+    pub fn lock_news(&self) -> LockNews<'_> {
+        let State { lock_tally: tally, clock, .. } = &self.keyspace.state;
+        let (changes, words, is_used) = (&tally.changes[..], &tally.words[..], tally.is_used());
+        LockNews { next_slot: self.next_slot, clock: *clock, is_used, changes, words }
+    }
+
+    /// The holders and waiters of etcd's locks and elections. It looks at each key with a lease.
+    #[must_use]
+    pub fn etcd_contenders(&self) -> Vec<EtcdContender> {
+        let has_leases = self.keyspace.state.etcd.counts.leased_keys > 0;
+        if has_leases { etcd::all_contenders(&self.keyspace) } else { Vec::new() }
+    }
+
     /// What the state has after the last batch.
     #[must_use]
     #[inline]
@@ -53,7 +83,6 @@ impl Applier {
                 || state.etcd.due_us.is_some_and(|us| us <= state.clock.log_time_us),
             has_leases: self.locks.may_reprieve(u64::MAX),
             etcd: &state.etcd.counts,
-            lock_changes: &state.lock_tally.changes,
             clients: &state.clients,
         }
     }

@@ -260,6 +260,7 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         let claim = held_by(step, token)?;
         Locks::with(step.scope, |locks| {
             require_all_names(locks, "lock.force", &claim)?;
+            locks.note_forcing(name, reason);
             locks.grants().force(token, &claim)
         })?;
         (vec![(token, claim)], None)
@@ -267,6 +268,9 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
         let sweep = sweeping(step, |locks| {
             holders.iter().try_for_each(|it| require_all_names(locks, "lock.force", &it.1))?;
+            if !holders.is_empty() {
+                locks.note_forcing(name, reason);
+            }
             locks.sweeps().force(name, &holders)
         })?;
         (holders, sweep)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use warlock_store::limits::LOCK_PAGE_ROWS;
-use warlock_store::{LockChange, LockCounts};
+use warlock_store::{EndedHold, HoldEnd, LockChange, LockCounts};
 
 use crate::trio::Trio;
 
@@ -146,10 +146,10 @@ fn what_feature_version_1_has_made_is_listed_after_the_upgrade() {
 #[test]
 fn counts_follow_grants_undone_scripts_and_snapshots() {
     let mut trio = Trio::new();
-    let changes = |trio: &Trio| trio.replicas[0].applier.status().lock_changes.to_vec();
+    let changes = |trio: &Trio| trio.replicas[0].applier.lock_news().changes.to_vec();
     trio.ask(11, "SESSION.OPEN 900000");
     trio.ask(11, "LOCK.ACQUIRE a one PX 9000 ALSO b");
-    assert_eq!(changes(&trio), [LockChange::Granted { waited_ms: None }]);
+    assert!(matches!(changes(&trio)[..], [LockChange::Granted { waited_ms: None, .. }]));
     trio.ask(11, "LOCK.ACQUIRE a two PX 100 QUEUE 0");
     assert_eq!(counts(&trio), [2, 1, 1]);
     let endless = "redis.call('LOCK.ACQUIRE','c','me','PX',9000)while\ttrue\tdo\tend";
@@ -159,7 +159,11 @@ fn counts_follow_grants_undone_scripts_and_snapshots() {
     assert_eq!(counts(&trio), [2, 1, 1]);
     trio.pass(50);
     trio.ask(11, "LOCK.FORCE b stuck");
-    let [LockChange::Forced, LockChange::Granted { waited_ms: Some(50..) }] = changes(&trio)[..]
+    let [
+        LockChange::Forcing(_),
+        LockChange::Ended(EndedHold { end: HoldEnd::Forced, .. }),
+        LockChange::Granted { waited_ms: Some(50..), .. },
+    ] = changes(&trio)[..]
     else {
         panic!("{:?}", changes(&trio))
     };

@@ -1,4 +1,4 @@
-//! The rights of an application's user.
+//! The rights of an application's user, and of somebody on call.
 //!
 //! They list what is allowed, so that a new kind of command is not allowed by accident. The manual
 //! shows the same rules in `docs/using/secure-clients.md`, and a test compares the two.
@@ -17,6 +17,13 @@ const COMMON: &str = "+@read +@pubsub +@transaction +@connection +cluster +senti
 /// Precedes [`COMMON`]. Libraries of functions belong to all users.
 const WRITING: &str = "+@write +@lock -function +eval +evalsha +fcall";
 
+/// What the tools and the console need to show the cluster and its locks, and to force one.
+const OPERATOR: &str = "+ping +info +client|setname +acl|whoami +warlock|status +warlock|members \
+                        +warlock|membership +warlock|overview +warlock|history +warlock|usage \
+                        +warlock|ready +warlock|version +lock.list +lock.scan +lock.info \
+                        +lock.queue +lock.check +lock.history +lock.force +session.list \
+                        +session.scan +session.info +etcd.lease_ro";
+
 /// The events that Sentinel clients subscribe to. `PSUBSCRIBE` needs a rule with its exact pattern.
 const SENTINEL_EVENTS: &str =
     "&[-+]* &switch-master &[-+]sdown &[-+]odown &+slave &+sentinel &+slave-reconf-done";
@@ -34,6 +41,9 @@ struct Selector {
 
 impl Recipe {
     pub(super) fn of(user: &NewUser) -> Self {
+        if user.operator {
+            return Self(vec![Selector::new("~*", OPERATOR)]);
+        }
         let mut commands = match user.read_only {
             true => format!("{COMMON} -publish -spublish"),
             false => format!("{WRITING} {COMMON} +sort +restore"),

@@ -47,6 +47,9 @@ struct Locks {
     waiting: u64,
     sessions: u64,
     longest_wait_ms: u64,
+    /// The parts of `held` and `waiting` that are of etcd clients.
+    etcd_held: u64,
+    etcd_waiting: u64,
 }
 
 pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
@@ -57,12 +60,15 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
     reports.insert(status.local, Report::of(shared));
     let counted_on = status.voters().filter_map(|it| reports.get(&it.id)?.survives).min();
     let survives = status.survives().map(|own| own.min(counted_on.unwrap_or(own)));
-    let counts = shared.store.statistics().locks;
+    let counts = shared.lock_counts();
+    let [etcd_held, etcd_waiting] = activity.locks.etcd_counts();
     let locks = Locks {
         held: counts.held,
         waiting: counts.waiting,
         sessions: counts.sessions,
         longest_wait_ms: shared.longest_lock_wait(now).millis(),
+        etcd_held,
+        etcd_waiting,
     };
     let mut problems = problems(&status, &shared.warnings());
     problems.extend(shared.certificate_notices(&status).into_iter().map(|notice| Problem {

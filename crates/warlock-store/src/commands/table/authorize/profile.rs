@@ -115,6 +115,7 @@ pub(super) fn of_connection_command(name: &str) -> Categories {
         ("exec", _) => "slow transaction",
         ("info", _) => "slow dangerous",
         ("lastsave" | "role", _) => "admin fast dangerous",
+        ("lock.history", _) => "read slow lock",
         ("lolwut", _) => "read fast",
         ("migrate", _) => "keyspace write slow dangerous",
         ("client", "kill" | "list" | "no-evict" | "pause" | "unblock" | "unpause") => {

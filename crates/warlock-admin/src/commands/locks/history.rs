@@ -1,0 +1,149 @@
+//! `history`: asks every node who held a lock, and merges what they have recorded.
+
+use serde_json::json;
+use tokio::task::JoinSet;
+use warlock_client::{Client, Command};
+use warlock_errors::ErrorCode;
+use warlock_node::limits::HISTORY_COUNT_MAX;
+use warlock_node::statistics::lock_history::answer::{Answer, Gap, GapReason, Hold, HoldKind};
+
+use crate::cli::history::HistoryRequest;
+use crate::cluster::query::{describe, parse};
+use crate::cluster::status::{Node, Status};
+use crate::cluster::survey::single_try;
+use crate::output::failure::Failure;
+use crate::output::{Output, known, printable, render};
+
+/// Holds that a terminal gets, unless `--last` says otherwise.
+const SCREEN_COUNT: usize = 50;
+
+pub(super) async fn run(
+    request: &HistoryRequest,
+    client: &Client,
+    output: &Output,
+) -> Result<(), Failure> {
+    let usual = if output.terminal && !output.json { SCREEN_COUNT } else { HISTORY_COUNT_MAX };
+    let (count, prefix) = (request.last.unwrap_or(usual), request.name.strip_suffix('*'));
+    let since = request.since.map(|it| it.as_millis().min(i64::MAX as u128).to_string());
+    let command = Command::new("LOCK.HISTORY")
+        .args([prefix.unwrap_or(&request.name), "COUNT", &count.to_string()])
+        .args(prefix.map(|_| "PREFIX"))
+        .args(request.lost.then_some("LOST"))
+        .args(since.iter().flat_map(|ms| ["SINCE", ms]));
+    let answer = gather(client, &command, output).await?;
+    let answer = answer.finish(count, HoldKind::asked(request.lost));
+    let mut text = table(&answer.holds, prefix.is_some(), output);
+    text.extend(answer.gaps.iter().map(note));
+    output.show(&answer, &text);
+    Ok(())
+}
+
+/// Merges the answer of the given address with those of all members. One answer is enough, because
+/// it names its own gaps.
+async fn gather(client: &Client, command: &Command, output: &Output) -> Result<Answer, Failure> {
+    let (own, mut others) = (ask(client, command).await, JoinSet::new());
+    if own.as_ref().is_err_and(|it| it.code != ErrorCode::CommandRejected) {
+        return own;
+    }
+    let remark = |text: String| output.remark(&format!("note: {text}"), &json!({ "note": text }));
+    match members(client).await {
+        Ok(members) => members.into_iter().for_each(|(id, node)| {
+            let command = command.clone();
+            others.spawn(async move { (id, ask(&node, &command).await) });
+        }),
+        Err(failure) => remark(format!("only one node was asked: {}", printable(&failure.message))),
+    }
+    let mut merged = own;
+    for (id, answer) in others.join_all().await {
+        merged = match (merged, answer) {
+            (Ok(merged), Ok(answer)) => Ok(merged.merge(answer)),
+            (Err(_), Ok(answer)) => Ok(answer),
+            (merged, Err(failure)) => {
+                remark(format!("n{id} has not given its record: {}", printable(&failure.message)));
+                merged
+            }
+        };
+    }
+    merged.map_err(|it| it.advise("Upgrade the nodes: those before 0.6.0 keep no lock history."))
+}
+
+/// A client of each member.
+async fn members(client: &Client) -> Result<Vec<(u16, Client)>, Failure> {
+    let status: Status = describe(client, "STATUS").await?;
+    let of = |node: &Node| Some((node.id, single_try(node.addr.clone()?, client, Some(node))));
+    Ok(status.members().iter().filter_map(of).collect())
+}
+
+async fn ask(client: &Client, command: &Command) -> Result<Answer, Failure> {
+    parse(&client.call(command).await?, "LOCK.HISTORY")
+}
+
+fn table(holds: &[Hold], has_names: bool, output: &Output) -> String {
+    const TITLES: [&str; 8] =
+        ["LOCK", "GRANTED", "HELD", "WAITED", "OWNER", "USER", "TOKEN", "ENDED"];
+    if holds.is_empty() {
+        return "no such hold is on record\n".to_owned();
+    }
+    let first = usize::from(!has_names);
+    let mut table = output.table(&TITLES[first..]);
+    for hold in holds {
+        let [held, waited] = [hold.held_ms, hold.waited_ms].map(|it| it.map_or("?".into(), span));
+        let (granted, token) = (seconds(known(&hold.granted)), hold.token.to_string());
+        let cells =
+            [&hold.name, &granted, &held, &waited, &hold.owner, &hold.user, &token, &ending(hold)];
+        table.add_row(cells[first..].iter().map(|it| printable(it)));
+    }
+    render(&table)
+}
+
+fn ending(hold: &Hold) -> String {
+    let Some(ended) = &hold.ended else { return "still held".to_owned() };
+    let mut text = ended.replace('-', " ");
+    if let Some((day, time)) =
+        hold.renewed.as_deref().map(seconds).as_ref().and_then(|it| it.split_once(' '))
+    {
+        let is_same_day = hold.granted.as_ref().is_some_and(|it| it.starts_with(day));
+        text += &format!(
+            "; last renewed at {}",
+            if is_same_day { time.into() } else { format!("{day} {time}") }
+        );
+    }
+    text.extend(hold.by.iter().map(|by| format!(" by {by}")));
+    text.extend(hold.reason.iter().map(|reason| format!(": {reason}")));
+    text
+}
+
+fn note(gap: &Gap) -> String {
+    let what = match gap.missing[..] {
+        [HoldKind::ShortReleased] => "holds that were released within a second",
+        [HoldKind::LongReleased] | [HoldKind::ShortReleased, HoldKind::LongReleased] => {
+            "released holds"
+        }
+        [HoldKind::ShortLost] => "holds that were lost within a second",
+        _ => "holds",
+    };
+    let when = match &gap.from {
+        Some(from) => format!("from {} to {}", seconds(from), seconds(&gap.to)),
+        None => format!("up to {}", seconds(&gap.to)),
+    };
+    let why = match gap.reason {
+        GapReason::Away => "no node that answered has a record of that time",
+        GapReason::Dropped => "the nodes have dropped them",
+        GapReason::Count => "raise --last, or ask for fewer locks",
+    };
+    format!("gap: {what} may be missing {}: {why}\n", printable(&when))
+}
+
+/// A date without its fraction, as in `2027-01-04 02:00:00`.
+fn seconds(date: &str) -> String {
+    date.split('.').next().unwrap_or(date).replace('T', " ")
+}
+
+fn span(ms: u64) -> String {
+    match ms / 1000 {
+        0 => format!("{ms} ms"),
+        seconds @ 1..60 => format!("{seconds}.{} s", ms / 100 % 10),
+        seconds @ 60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        seconds => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
+    }
+}

@@ -1,0 +1,205 @@
+//! The lock history of real nodes: the tool, the route, the files, the log and the metrics.
+
+use std::fs;
+
+use serde_json::{Value as Json, json};
+use warlock_client::Credentials;
+use warlock_support::needs;
+use warlock_tests::{Cluster, Fate, Node, done, eventually, operate, refused, run_ok};
+
+/// A cluster whose requests outlast a stall, so that no write has an unknown outcome.
+fn builder() -> warlock_tests::Builder {
+    Cluster::builder().set("client.request_timeout_ms", "30000")
+}
+
+#[track_caller]
+fn command(node: &Node, line: &str) -> String {
+    let words = Vec::from_iter(line.split(' '));
+    warlock_tests::text(&eventually(line, || node.connect().fate(&words).done()))
+}
+
+/// The record of one node.
+fn recorded(node: &Node, name: &str) -> Result<Json, String> {
+    let reply = node.connect().fate(&["LOCK.HISTORY", name, "LOST"]).done()?;
+    serde_json::from_str(&warlock_tests::text(&reply)).map_err(|it| it.to_string())
+}
+
+/// Waits until a node has recorded a loss, and returns its answer.
+#[track_caller]
+fn await_loss(node: &Node, name: &str) -> Json {
+    eventually("the node has recorded the loss", || {
+        let answer = recorded(node, name)?;
+        if answer["holds"][0].is_object() { Ok(answer) } else { Err(answer.to_string()) }
+    })
+}
+
+fn is_saved(node: &Node, owner: &str) -> Result<(), String> {
+    let files = fs::read_dir(node.data.join("history")).into_iter().flatten().flatten();
+    let mut texts = files.filter_map(|it| fs::read(it.path()).ok());
+    let has_owner = texts.any(|it| String::from_utf8_lossy(&it).contains(owner));
+    // The mark is written last. Its JSON follows a header of 16 bytes.
+    let mark = fs::read(node.data.join("history/mark")).unwrap_or_default();
+    let mark: Json = serde_json::from_slice(mark.get(16..).unwrap_or_default()).unwrap_or_default();
+    let is_marked = (0..3).any(|shelf| mark["shelves"][shelf]["end"][1].as_u64() > Some(0));
+    (has_owner && is_marked).then_some(()).ok_or_else(|| format!("no file has {owner}"))
+}
+
+/// Takes a snapshot, so that the next start cannot record earlier holds from the log.
+fn snapshot(node: &Node) {
+    let before = eventually("the count", || node.metric("warlock_snapshots_total"));
+    eventually("a snapshot is taken", || {
+        _ = node.connect().fate(&["WARLOCK", "SNAPSHOT"]);
+        let now = node.metric("warlock_snapshots_total")?;
+        if now > before { Ok(()) } else { Err(now.to_string()) }
+    });
+}
+
+#[test]
+fn h2_a_loss_outlasts_a_restart_of_all_nodes_and_the_loss_of_one() {
+    let mut cluster = builder().start();
+    command(cluster.node(1), "LOCK.ACQUIRE nightly batch-7:4711 PX 1");
+    for node in &cluster.nodes {
+        await_loss(node, "nightly");
+        eventually("the loss is saved", || is_saved(node, "batch-7:4711"));
+        node.await_log("lock \"nightly\" was lost by batch-7:4711 (user default, token ");
+        snapshot(node);
+    }
+    let before = await_loss(cluster.node(2), "nightly")["holds"].take();
+    assert_eq!(before[0]["ended"], "expired");
+    cluster.nodes.iter_mut().for_each(|node| drop(node.terminate()));
+    fs::remove_dir_all(cluster.node(2).data.join("history")).unwrap();
+    [2, 3].into_iter().for_each(|id| cluster.node_mut(id).start());
+    cluster.await_ready();
+    assert_eq!(await_loss(cluster.node(3), "nightly")["holds"], before);
+    let own = eventually("n2 answers", || recorded(cluster.node(2), "nightly"));
+    assert_eq!((&own["holds"], &own["gaps"][0]["reason"]), (&json!([]), &json!("away")), "{own}");
+    eventually("the tool merges the records", || {
+        let said = operate(cluster.node(2), &["--json", "history", "--lost", "--since", "12h"]);
+        let merged: Json = serde_json::from_slice(&said.stdout).map_err(|_| format!("{said:?}"))?;
+        if merged["holds"] == before { Ok(()) } else { Err(merged.to_string()) }
+    });
+}
+
+#[test]
+fn h1_files_that_hang_or_cannot_be_written_cost_no_lock() {
+    needs!("mkfifo");
+    let mut cluster = builder().nodes(1).start();
+    let folder = cluster.node(1).data.join("history");
+    fs::create_dir_all(folder.join("next.tmp")).unwrap();
+    command(cluster.node(1), "LOCK.ACQUIRE full one PX 1");
+    cluster.node(1).await_log("cannot save the lock history");
+    await_loss(cluster.node(1), "full");
+    fs::remove_dir(folder.join("next.tmp")).unwrap();
+    eventually("the loss is saved after all", || is_saved(cluster.node(1), "full"));
+
+    cluster.node_mut(1).terminate();
+    _ = fs::remove_file(folder.join("mark"));
+    run_ok("mkfifo", &[folder.join("mark").to_str().unwrap()]);
+    cluster.node_mut(1).start();
+    cluster.await_ready();
+    command(cluster.node(1), "LOCK.ACQUIRE hung two PX 1");
+    await_loss(cluster.node(1), "hung");
+    cluster.node_mut(1).terminate();
+    assert!(cluster.node(1).log_text().matches("stopped").count() >= 2);
+}
+
+#[test]
+fn the_tool_the_route_and_the_metrics_tell_how_each_hold_ended() {
+    let cluster = builder().nodes(1).with_gateway().start();
+    let node = cluster.node(1);
+    done(node, &["lock", "job", "--ttl", "10m", "--", "true"]);
+    command(node, "LOCK.ACQUIRE job stuck PX 900000");
+    for wait in ["0", "10ms"] {
+        let said = operate(node, &["lock", "job", "--wait", wait, "--", "true"]);
+        assert!(
+            String::from_utf8_lossy(&said.stderr).contains("stuck has held it for"),
+            "{said:?}"
+        );
+    }
+    command(node, "LOCK.ACQUIRE job next PX 900000 QUEUE 0");
+    done(node, &["force-unlock", "job", "--reason", "hangs\u{1b}[2J"]);
+    let shown = eventually("all three are listed", || {
+        let shown = done(node, &["history", "job"]);
+        if shown.contains("forced") && shown.contains("next") { Ok(shown) } else { Err(shown) }
+    });
+    let lines = Vec::from_iter(shown.lines());
+    assert!(lines[0].starts_with("GRANTED") && lines[1].ends_with("still held"), "{shown}");
+    assert!(shown.contains(r"forced by default: hangs\u{1b}[2J"), "{shown}");
+    assert!(lines[lines.len() - 1].ends_with("released"), "{shown}");
+    assert!(done(node, &["history", "j*", "--last", "1"]).contains("gap: "));
+    assert!(refused(node, &["exec", "LOCK.HISTORY", "job", "COUNT", "0"]).contains("from 1 on"));
+
+    let mut http = node.gateway();
+    let lost = http.get("/v1/history?prefix=j&lost&since=1h").assert_status(200).json();
+    let forced = lost["holds"].as_array().unwrap().iter().find(|it| it["owner"] == "stuck");
+    assert_eq!(forced.map(|it| &it["by"]), Some(&json!("default")), "{lost}");
+    assert_eq!(http.get("/v1/history?name=job").json()["holds"][0]["ended"], Json::Null);
+    http.get("/v1/history?name=a&prefix=b").assert_problem(400, "invalid-request");
+
+    let page = node.page("/metrics").unwrap().body;
+    assert!(page.contains("warlock_user_locks_lost_total{user=\"default\",cause=\"forced\"} 1\n"));
+    for kind in ["wait", "hold"] {
+        assert!(
+            page.contains(&format!("warlock_user_lock_{kind}_seconds_count{{user=\"default\"}}"))
+        );
+    }
+    assert!(!page.contains("\"job\""), "H6: no label is the name of a lock");
+}
+
+#[test]
+fn a_user_sees_the_history_of_the_locks_that_it_may_inspect() {
+    let cluster = builder().nodes(1).start();
+    let node = cluster.node(1);
+    command(node, "ACL SETUSER app on >secret ~app:* +@lock (~hidden:* +get)");
+    command(node, "ETCD.LEASE GRANT 10 900");
+    command(node, "ETCD.TXN PUT app:vote/a x LEASE 10");
+    command(node, "ETCD.TXN DEL app:vote/a");
+    for name in ["app:job", "hidden:job"] {
+        command(node, &format!("LOCK.ACQUIRE {name} one PX 1"));
+        await_loss(node, name);
+    }
+    let mut client = node.connect();
+    assert!(client.text(&["LOCK.HISTORY", "", "PREFIX"]).contains("app:vote"));
+    client.ok(&["AUTH", "app", "secret"]);
+    let seen = client.text(&["LOCK.HISTORY", "", "PREFIX"]);
+    assert!(
+        seen.contains("app:job") && !seen.contains("hidden") && !seen.contains("vote"),
+        "{seen}"
+    );
+    let fate = client.fate(&["LOCK.HISTORY", "hidden:job"]);
+    assert!(matches!(&fate, Fate::NotExecuted(text) if text.starts_with("NOPERM")), "{fate:?}");
+}
+
+#[test]
+fn an_operator_finds_and_forces_holders_and_changes_nothing_else() {
+    let cluster = builder().nodes(1).start();
+    let (node, file) = (cluster.node(1), cluster.directory().join("oncall.credentials"));
+    let path = file.to_str().unwrap();
+    for _ in 0..2 {
+        done(node, &["user", "add", "oncall", "--operator", "--out", path]);
+    }
+    command(node, "LOCK.ACQUIRE job stuck PX 900000");
+    command(node, "ETCD.LEASE GRANT 10 900 FROM 10.0.0.7");
+    command(node, "ETCD.TXN PUT vote/a batch-7 LEASE 10");
+    let on_call = |line: &str| {
+        done(node, &Vec::from_iter(["--credentials", path].into_iter().chain(line.split(' '))))
+    };
+    on_call("status");
+    on_call("sessions");
+    assert!(on_call("locks").contains("lease 000000000000000a default@10.0.0.7 batch-7"));
+    let top = on_call("top --once");
+    assert!(top.contains("2 held") && top.contains("of etcd: 1 held"), "{top}");
+    assert_eq!(node.metric("warlock_locks_held"), Ok(2.0));
+    on_call("force-unlock job --reason hangs");
+    assert!(on_call("history job").contains("forced by oncall: hangs"));
+
+    let mut client = node.connect();
+    client.ok(&["AUTH", "oncall", &Credentials::read(&file).unwrap().password.unwrap()]);
+    for line in ["GET k", "FLUSHALL", "LOCK.ACQUIRE a b PX 1", "WARLOCK LEAVE", "ACL SETUSER x"] {
+        let fate = client.fate(&Vec::from_iter(line.split(' ')));
+        assert!(matches!(&fate, Fate::NotExecuted(text) if text.starts_with("NOPERM")), "{fate:?}");
+    }
+    command(node, "ACL SETUSER oncall -etcd.lease_ro");
+    let said = operate(node, &["--credentials", path, "locks"]);
+    assert!(String::from_utf8_lossy(&said.stderr).contains("may not see"), "{said:?}");
+}
