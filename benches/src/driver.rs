@@ -57,7 +57,8 @@ impl Driver {
         Ok(driver)
     }
 
-    /// One run. It fails unless `counter` has grown by exactly the sections that the driver reports.
+    /// One run. It fails unless `counter` has grown by exactly the sections that the driver
+    /// reports.
     ///
     /// The rate comes from the counter, and so omits the end too, in which waiters that poll leave
     /// the lock idle.

@@ -9,10 +9,13 @@ use super::{Findings, SourceFile, files};
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster machine output cli manual"),
-    ("apps", "routes registry local rooms yjs objects sockets process limits"),
+    ("apps", "routes registry local rooms yjs objects sockets process limits description"),
     ("bridge", "listener auth link problem places budget limits fuzzing"),
     ("etcd", "server services watches commands seats host status limits"),
-    ("gateway", "server console routes logins feeds parameters text json limits declare"),
+    (
+        "gateway",
+        "server console routes logins feeds parameters text json limits declare description",
+    ),
     (
         "node",
         "assembly host client cluster snapshot apply health api scheduler statistics access \
