@@ -199,7 +199,12 @@ impl Tools {
     fn differences(&self, expected: &Keys) -> BTreeSet<String> {
         let actual = self.keys();
         let differing = expected.iter().filter(|(name, old)| actual.get(*name) != Some(old));
-        differing.map(|(name, _)| name.clone()).collect()
+        let show = |(name, old): (&String, _)| {
+            println!("{name} was {:.900}", format!("{old:?}"));
+            println!("{name} is {:.900}", format!("{:?}", actual.get(name)));
+            name.clone()
+        };
+        differing.map(show).collect()
     }
 
     fn keys(&self) -> Keys {
