@@ -23,16 +23,20 @@ const write = (name, text) => writeFileSync(join(project, name), text);
 
 let cluster;
 
-/** The blocks of JavaScript in a section of the manual's page, for this cluster. */
-function examples(heading) {
-  const page = readFileSync(join(PACKAGE, '../../docs/using/web.md'), 'utf8');
-  const text = page.split(/^## /m).find((it) => it.startsWith(`${heading}\n`));
+/** The blocks of JavaScript in a section of a page, or in the whole page, for this cluster. */
+function examples(heading, name = 'web.md') {
+  const page = readFileSync(join(PACKAGE, '../../docs/using', name), 'utf8');
+  const text = heading ? page.split(/^## /m).find((it) => it.startsWith(`${heading}\n`)) : page;
   assert.ok(text, `the page has no section ${heading}`);
   const port = (_, node) => `${cluster.base + 299 + Number(node)}`;
   return [...text.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, it]) =>
     it.replace(/730(\d)/g, port),
   );
 }
+
+/** The first example, with the others before its client is closed. */
+const joined = ([first, ...rest]) =>
+  first.replace('await warlock.close();', (close) => [...rest, close].join('\n'));
 
 async function printed(source) {
   write('example.js', source);
@@ -46,10 +50,9 @@ before(async () => {
 after(() => cluster.stop().then(() => rmSync(project, { recursive: true })));
 
 test('the examples of the manual run in Node', async () => {
-  const [first, ...rest] = examples('The client');
-  const all = first.replace('await warlock.close();', (close) => [...rest, close].join('\n'));
   const lines = ['hello', '2', 'the session has ended', 'set config:mode fast'];
-  assert.deepEqual(await printed(all), lines);
+  assert.deepEqual(await printed(joined(examples('The client'))), lines);
+  await printed(joined(examples(null, 'node.md')));
   const objects = await printed(`${examples('Shared objects')[0]} await warlock.close();`);
   assert.equal(objects.at(-1), "[ 'ana' ]");
   await printed(examples('Yjs documents')[0]);
