@@ -22,6 +22,9 @@ Warlock. A test sends the same random commands to Warlock and to Redis 7.2, Redi
 [Warlock commands](commands.md) lists those that Warlock adds. `COMMAND DOCS` describes the commands
 that a node has, but not their differences.
 
+Vector sets and the modules of Redis (JSON, search, time series and probabilistic types) are absent,
+and not listed below. The [`redis` backend](../operating/redis-backend.md#modules) can serve them.
+
 The page is generated from the command tables of these servers. Do not edit it; run
 `UPDATE=1 cargo test --workspace --test it manual::compatibility`.
 

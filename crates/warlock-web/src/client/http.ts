@@ -20,7 +20,7 @@ export interface Login {
   user?: string | undefined;
   /** Every visitor of a page can read a password that is in its source. */
   password?: string | undefined;
-  /** A bearer token, in place of a password. It is valid only on the node that has issued it. */
+  /** A bearer token, in place of a password. */
   token?: string | undefined;
 }
 
