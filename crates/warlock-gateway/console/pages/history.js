@@ -18,6 +18,9 @@ import { address, live } from '../lib/view.js';
 const HOLDS = 50;
 const LOSSES = 20;
 
+/** `warlock-admin history` shows UTC. */
+const ZONE = `times in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`;
+
 /** @type {Record<string, 'good' | 'warn'>} */
 const TONES = { released: 'good', 'session-closed': 'warn', forced: 'warn' };
 
@@ -44,7 +47,7 @@ export const historyOf = (page, lock) =>
   follow(page, [lock, 'COUNT', HOLDS], ({ holds, gaps }) =>
     card(
       'History',
-      muted('as this node has recorded it'),
+      muted(`as this node has recorded it; ${ZONE}`),
       holds.length > 0
         ? [timeline(holds, gaps), holdTable(holds, false)]
         : empty('No hold is on record', 'Locks made with SET NX are keys, and have no history.'),
@@ -52,16 +55,16 @@ export const historyOf = (page, lock) =>
     ),
   );
 
-/** @param {import('../lib/view.js').Page} page */
-export const losses = (page) =>
+/** @param {import('../lib/view.js').Page} page @param {string} prefix */
+export const losses = (page, prefix) =>
   follow(
     page,
-    ['', 'PREFIX', 'LOST', 'COUNT', LOSSES],
+    [prefix, 'PREFIX', 'LOST', 'COUNT', LOSSES],
     ({ holds, gaps }) =>
       holds.length + gaps.length > 0 &&
       card(
         'Lost locks',
-        muted('ended without a release'),
+        muted(`ended without a release; ${ZONE}`),
         holds.length > 0 && holdTable(holds, true),
         gaps.map(note),
       ),

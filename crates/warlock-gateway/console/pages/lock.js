@@ -95,7 +95,7 @@ function render(lock, chain, offset) {
   const [holders, waiters] = [lock['holder-count'], lock['waiter-count']];
   if (holders + waiters === 0) {
     const [title, hint] = cluster.overview?.locks?.etcd_held
-      ? ['No native lock has this name', 'A holder of etcd comes first in the history below.']
+      ? ['No native client holds it', 'If an etcd client does, it comes first in the history.']
       : ['This lock is free', 'Nobody holds it, and nobody waits.'];
     return h('div.card', null, empty(title, hint));
   }

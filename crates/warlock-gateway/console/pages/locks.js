@@ -119,7 +119,7 @@ export function locksPage(page) {
       { ...page, noteFresh() {} },
       { every: 2000, load: () => loadEtcd(filter), render: ofEtcd },
     ),
-    !filter && losses(page),
+    losses(page, filter.replace(/\*$/, '')),
   ];
 }
 

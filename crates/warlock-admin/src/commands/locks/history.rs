@@ -33,6 +33,11 @@ pub(super) async fn run(
     let answer = gather(client, &command, output).await?;
     let answer = answer.finish(count, HoldKind::asked(request.lost));
     let mut text = table(&answer.holds, prefix.is_some(), output);
+    if answer.holds.is_empty() && prefix.unwrap_or(&request.name).contains('*') {
+        text += "only a * at the end is a wildcard: name a prefix, such as 'jobs:*'\n";
+    } else if answer.holds.is_empty() && prefix.is_some() && !request.lost {
+        text += "a prefix leaves out present holders: see `warlock-admin locks`\n";
+    }
     text.extend(answer.gaps.iter().map(note));
     output.show(&answer, &text);
     Ok(())
@@ -129,7 +134,7 @@ fn note(gap: &Gap) -> String {
     let why = match gap.reason {
         GapReason::Away => "no node that answered has a record of that time",
         GapReason::Dropped => "the nodes have dropped them",
-        GapReason::Count => "raise --last, or ask for fewer locks",
+        GapReason::Count => "ask for fewer locks or a shorter time, or for more with --last",
     };
     format!("gap: {what} may be missing {}: {why}\n", printable(&when))
 }

@@ -73,7 +73,7 @@ async fn etcd_lock_left(client: &Client, name: &str) -> Option<String> {
     match etcd::locks(client, &name.replace(['*', '[', '\\'], "?")).await {
         Ok(similar) => similar.iter().find(|it| it.name == name).map(|lock| {
             let lease = &lock.holder.lease;
-            format!("an etcd client holds it: free it with `etcdctl lease revoke {lease}`")
+            format!("an etcd client holds it: an administrator can `etcdctl lease revoke {lease}`")
         }),
         Err(failure) => {
             let why = failure.message;
