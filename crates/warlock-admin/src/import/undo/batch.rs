@@ -7,7 +7,7 @@ use std::mem;
 use std::rc::Rc;
 
 use warlock_errors::ErrorCode;
-use warlock_rdb::{Event, ValueType, read_dump};
+use warlock_rdb::{Event, StreamId, ValueType, read_dump};
 use warlock_resp::Value;
 
 use super::compare::{Found, find};
@@ -43,8 +43,6 @@ pub(super) struct Batch<'a> {
     /// What the cluster has, and the keys that are complete with this transaction.
     done: Position,
     added: usize,
-    /// The last stream that has lost a pending entry.
-    short_stream: Option<Rc<Key>>,
     /// Makes the values of the marker unique.
     serial: u64,
     tally: Tally,
@@ -65,6 +63,23 @@ enum Expected {
     /// The key is placed unless it exists.
     Placed,
     PlacedUnderPrefix,
+}
+
+/// The ids of a stream's entries. No command restores a pending entry whose message was deleted.
+#[derive(Default)]
+struct Entries {
+    ids: Vec<StreamId>,
+    lack_pending: bool,
+}
+
+impl Entries {
+    fn note(&mut self, event: &Event<'_>) {
+        if let Event::StreamEntry { id, .. } = event {
+            self.ids.push(*id);
+        } else if let Event::Pending { id, .. } = event {
+            self.lack_pending |= self.ids.binary_search(id).is_err();
+        }
+    }
 }
 
 impl Position {
@@ -96,7 +111,6 @@ impl<'a> Batch<'a> {
             expected: Vec::new(),
             done,
             added: done.keys,
-            short_stream: None,
             serial: now_ms() << 20,
             tally: Tally { left_out_earlier: done.left_out, ..Tally::default() },
         }
@@ -173,7 +187,9 @@ impl<'a> Batch<'a> {
             }
             Ok(())
         };
+        let mut entries = Entries::default();
         read_dump(&key.payload, &mut |event| {
+            entries.note(&event);
             #[expect(
                 clippy::wildcard_enum_match_arm,
                 reason = "the others are elements of a value"
@@ -204,6 +220,10 @@ impl<'a> Batch<'a> {
         if is_divided {
             send_part(self)?;
             self.push(key, Expected::Draft, &[b"PERSIST", &draft]);
+        }
+        // The marker has this count, so it must not depend on a reply that a killed run never sees.
+        if entries.lack_pending {
+            self.tally.pending_deleted.add(key);
         }
         Ok(())
     }
@@ -268,13 +288,6 @@ impl<'a> Batch<'a> {
             _ if !error.is_empty() => return Err(failed(key, error)),
             Placed => self.tally.copied += 1,
             PlacedUnderPrefix => self.tally.under_prefix += 1,
-            // Only `XCLAIM` has this reply, for an entry that the stream no longer holds.
-            Success if *reply == Value::Array(Vec::new()) => {
-                if !self.short_stream.replace(Rc::clone(key)).is_some_and(|it| Rc::ptr_eq(&it, key))
-                {
-                    self.tally.pending_deleted.add(key);
-                }
-            }
             Success | Draft => {}
         }
         Ok(())
