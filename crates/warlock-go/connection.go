@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -114,6 +115,9 @@ func (c *connection) logIn(name string) (any, error) {
 	switch {
 	case err != nil && c.hasFailed:
 		return nil, err
+	case err != nil && strings.HasSuffix(err.Error(), "tls: access denied"):
+		// A node that has just started gets its certificate in a moment.
+		return nil, fmt.Errorf("it has no certificate yet; check that the cluster has TLS: %w", err)
 	case err != nil && login.tls != nil:
 		advice := "check that the cluster has TLS, the CA, and the client certificate"
 		return nil, fail(ErrRejected, err, "TLS with %s fails; %s: %v", c.node, advice, err)

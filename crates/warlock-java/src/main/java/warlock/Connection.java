@@ -66,6 +66,10 @@ final class Connection implements AutoCloseable {
         } catch (SSLException error) {
             if (error.getCause() instanceof IOException cause && !(cause instanceof SSLException)) {
                 throw cause;
+            } else if (String.valueOf(error.getMessage()).contains("access_denied")) {
+                // A node that has just started gets its certificate in a moment.
+                throw new IOException(
+                        "it has no certificate yet; check that the cluster has TLS", error);
             }
             throw new RejectedException("TLS with " + node + " fails; check that the cluster has "
                     + "TLS, the CA, and the client certificate: " + error.getMessage(), error);
