@@ -161,6 +161,29 @@ fn a_cluster_starts_again_without_its_removed_node() {
 }
 
 #[test]
+fn a_secured_cluster_starts_again() {
+    let directory = TempDir::with_prefix("warlock-kept-").unwrap();
+    let [place, file] = ["data", "admin"].map(|it| directory.path().join(it).display().to_string());
+    let mut dev = DevCluster::start(&["--nodes", "1", "--data-dir", &place]);
+    let node = dev.ready.clients[0].to_string();
+    let enforce = ["--credentials", &file, "secure", "enforce", "--force"];
+    for words in [&["secure", "init", "--out", &file][..], &enforce] {
+        let finished = Process::run(Command::new(admin()).args(["--addr", &node]).args(words));
+        assert_eq!(finished.code, Some(0), "{}", finished.log);
+    }
+    assert_eq!(dev.interrupt().code, Some(0));
+
+    let (output, log) = (directory.path().join("output"), directory.path().join("log"));
+    let mut command = Command::new(warlockd());
+    command.args(["dev", "--nodes", "1", "--base-port", &dev.base_port.to_string()]);
+    let _again = Process::start_with_output(command.args(["--data-dir", &place]), &output, &log);
+    eventually("the node is ready", || {
+        let text = [&output, &log].map(|it| fs::read_to_string(it).unwrap_or_default()).concat();
+        if text.starts_with("ready nodes=1 ") { Ok(()) } else { Err(text) }
+    });
+}
+
+#[test]
 fn nodes_end_with_their_parent_however_it_ends() {
     let mut dev = DevCluster::start(&[]);
     dev.kill_parent();

@@ -389,9 +389,9 @@ impl Cluster {
         // When the master was there last; nothing once its absence was told.
         let mut led = None;
         loop {
-            if let Some(ballot) = watcher.newest_master() {
+            if watcher.any_ready() {
                 led = Some(Instant::now());
-                if self.master.is_none_or(|known| known < ballot) {
+                if let Some(ballot) = watcher.newest_master().filter(|it| self.master < Some(*it)) {
                     self.report(Event::Master(ballot));
                     self.master = Some(ballot);
                 }

@@ -28,8 +28,9 @@ fn parse_ballot(text: &str) -> Option<Ballot> {
     parts.next().is_none().then_some(Ballot { view, round, node })
 }
 
-/// The master's ballot as a ready node reports it, or the reason why the node is not ready.
-type Answer = Result<Ballot, String>;
+/// The master's ballot as a ready node reports it, or the reason why the node is not ready. A node
+/// that needs a login names no master.
+type Answer = Result<Option<Ballot>, String>;
 
 /// Asks all nodes, again and again.
 pub(super) struct Watcher {
@@ -63,9 +64,13 @@ impl Watcher {
         self.nodes.iter().all(|(_, answer)| answer.is_ok())
     }
 
+    pub(super) fn any_ready(&self) -> bool {
+        self.nodes.iter().any(|(_, answer)| answer.is_ok())
+    }
+
     /// The highest ballot that a ready node names.
     pub(super) fn newest_master(&self) -> Option<Ballot> {
-        self.nodes.iter().filter_map(|(_, answer)| answer.as_ref().ok()).max().copied()
+        self.nodes.iter().filter_map(|(_, answer)| *answer.as_ref().ok()?).max()
     }
 
     /// Why which node is not ready.
@@ -99,7 +104,7 @@ fn judge(response: &str) -> Answer {
         .find_map(|line| line.strip_prefix("master "))
         .and_then(|line| line.split_once(' '))
         .and_then(|(_, ballot)| parse_ballot(ballot));
-    master.filter(|_| head.starts_with("HTTP/1.1 200")).ok_or_else(|| body.trim().to_owned())
+    head.starts_with("HTTP/1.1 200").then_some(master).ok_or_else(|| body.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -109,10 +114,10 @@ mod tests {
     #[test]
     fn answers_of_the_ready_page_are_understood() {
         let ready = "HTTP/1.1 200 OK\r\na: b\r\n\r\nready\nmaster n2 v1.b3.n2\n";
-        assert_eq!(judge(ready).unwrap().to_string(), "v1.b3.n2");
+        assert_eq!(judge(ready).unwrap().unwrap().to_string(), "v1.b3.n2");
+        assert_eq!(judge("HTTP/1.1 200 OK\r\n\r\nready\n"), Ok(None));
         for unready in [
             "HTTP/1.1 503 Service Unavailable\r\n\r\nnot ready: no master\n",
-            "HTTP/1.1 200 OK\r\n\r\nready\nmaster n0 \n",
             "HTTP/1.1 503 Service Unavailable\r\n\r\nready\nmaster n2 v1.b3.n2\n",
             "",
         ] {
