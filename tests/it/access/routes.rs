@@ -10,9 +10,10 @@ use warlock_tests::{Client, Cluster, Http, eventually};
 use crate::gateway::logins::{app, bearer, close, token};
 
 /// They reach nothing by a name in their path.
-const WITHOUT_NAMES: [&str; 10] = [
+const WITHOUT_NAMES: [&str; 11] = [
     "/openapi.json",
     "/v1/command",
+    "/v1/history",
     "/v1/keys",
     "/v1/login",
     "/v1/nodes",
@@ -116,7 +117,10 @@ fn no_route_reaches_a_foreign_name_or_takes_a_token_that_has_ended() {
     let mut http = bearer(cluster.node(2), &valid);
     let commands = ["KEYS *", "LOCK.LIST", "FEED.LIST", "PUBSUB CHANNELS"]
         .map(|line| http.json("POST", "/v1/command", &json!(Vec::from_iter(line.split(' ')))));
-    for response in commands.iter().chain([&http.get("/v1/keys")]) {
+    let held = admin.text(&["LOCK.ACQUIRE", "secret:past", "hidden", "PX", "600000"]);
+    admin.ok(&["LOCK.RELEASE", "secret:past", &held]);
+    http.get("/v1/history?name=secret:name").assert_status(403);
+    for response in commands.iter().chain(&["/v1/keys", "/v1/history"].map(|it| http.get(it))) {
         assert!(!response.assert_status(200).text().contains("secret"), "{response:?}");
     }
 }
