@@ -196,7 +196,10 @@ fn keys_outlive_their_time_until_the_writes_that_use_them_have_arrived() {
     client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-random"]);
     assert!(refused(cluster.node(1), &["import", &redis.url]).contains("evicts"));
     client.ok(&["CONFIG", "SET", "maxmemory-policy", "noeviction"]);
+    redis.run("SET month 1 EX 2600000");
     let follower = level(&cluster, &redis, &[]);
+    let held: u64 = client.text(&["TTL", "month"]).parse().unwrap();
+    assert!(held > 100 * 2_600_000, "an import may take a month");
     follower.signal(Signal::STOP);
     redis.run(
         "MULTI; RPUSH in job more; PEXPIRE in 50; LMOVE in out LEFT LEFT; SET beat 1 PX 50; \
@@ -211,6 +214,7 @@ fn keys_outlive_their_time_until_the_writes_that_use_them_have_arrived() {
     assert_eq!(follower.finish().code, Some(0));
     let found = [["LPOP", "out"], ["GET", "beat"], ["EXISTS", "in"]].map(|it| client.text(&it));
     assert_eq!(found, ["job", "2", "0"]);
+    assert!((2_500_000..=2_600_001).contains(&client.text(&["TTL", "month"]).parse().unwrap()));
 }
 
 /// An import that has followed until it is level.

@@ -1,7 +1,7 @@
 //! Keeps keys from expiring while the cluster lags behind the source.
 //!
 //! A key with ten seconds left in the copy may be renewed by a command that is replayed a minute
-//! later. As in a Redis replica, keys therefore expire only when the source deletes them: near
+//! later. As in a Redis replica, keys therefore expire only when the source deletes them: their
 //! deadlines are shifted far into the future, where they cannot be mistaken for real ones. The
 //! cluster can fall behind again at any time, so a scan shifts them back only after the last write.
 //!
@@ -12,7 +12,7 @@ use warlock_resp::Value;
 
 use super::connection::{Requests, bytes, items, parse};
 use super::endpoint::Endpoint;
-use super::limits::{DATABASES, NEAR_MS, PAGE_KEYS};
+use super::limits::{DATABASES, HELD_MS, PAGE_KEYS};
 use super::progress::Progress;
 use super::writer::{Purpose, Writer};
 use crate::output::failure::Failure;
@@ -42,7 +42,7 @@ impl HeldDeadlines {
     /// The deadline to write in the place of this one.
     pub(super) fn hold(&mut self, deadline_ms: u64) -> u64 {
         if !self.is_on
-            || deadline_ms > super::now_ms().saturating_add_signed(self.ahead_ms) + NEAR_MS
+            || deadline_ms > super::now_ms().saturating_add_signed(self.ahead_ms) + HELD_MS
         {
             return deadline_ms;
         }

@@ -16,7 +16,7 @@ use super::files::Files;
 use super::follow::clear::clear_named_keys;
 use super::follow::{Follower, Stream};
 use super::libraries::Libraries;
-use super::limits::{CLOCK_TOLERANCE_MS, NEAR_MS, READ_LENGTH};
+use super::limits::{CLOCK_TOLERANCE_MS, READ_LENGTH};
 use super::load::Loader;
 use super::preflight::{refuse_if_evicting, refuse_unless_fit};
 use super::progress::{Phase, Progress};
@@ -162,7 +162,7 @@ impl Job<'_> {
     fn take_servers(&mut self, sources: &mut [Source], options: &Import) -> Result<(), Failure> {
         let keys = sources.iter_mut().map(Source::keys).sum::<Result<_, _>>()?;
         self.deadlines = HeldDeadlines::new(options.follow, self.ahead_ms);
-        let (began, mut streams) = (Instant::now(), Vec::new());
+        let mut streams = Vec::new();
         for source in sources.iter_mut() {
             streams.extend(self.take_server(source, options, keys)?.filter(|_| options.follow));
         }
@@ -170,13 +170,6 @@ impl Job<'_> {
         if options.follow {
             self.follower(options.replace || sources.len() > 1).follow(&mut streams, sources)?;
             self.copy_users(sources)?;
-            if began.elapsed() > Duration::from_millis(NEAR_MS) {
-                self.warn(
-                    "it took more than an hour, so keys may have expired here before a write of \
-                     their last moment arrived: compare with --verify-only"
-                        .into(),
-                );
-            }
         }
         Ok(())
     }

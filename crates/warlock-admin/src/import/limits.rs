@@ -67,9 +67,9 @@ pub(super) const REASONS_MAX: usize = 50;
 /// called different.
 pub(super) const CLOCK_TOLERANCE_MS: u64 = 1000;
 
-/// Deadlines that are further away, in milliseconds, are not held: each that is lengthens the pause
-/// at the end, and few imports take as long.
-pub(super) const NEAR_MS: u64 = 60 * 60 * 1000;
+/// Deadlines up to so many milliseconds away are held. No import takes that long, and a later
+/// deadline, such as one that stands for "never", is then not mistaken for one that is held.
+pub(super) const HELD_MS: u64 = 366 * 24 * 60 * 60 * 1000;
 
 /// Longest wait for a connection.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
