@@ -41,7 +41,7 @@ impl Stream {
             Layer::Unknown => match self.first_byte()? {
                 None => {}
                 Some(tls::FIRST_BYTE) => {
-                    let handshake = Handshake::new(certificates.current(), now)?;
+                    let handshake = Handshake::new(certificates.for_handshake()?, now)?;
                     self.layer = Layer::Handshake(Box::new(handshake));
                 }
                 Some(_) => {

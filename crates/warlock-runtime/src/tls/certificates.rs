@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -88,6 +89,17 @@ impl Certificates {
             state.follow(&shared.store.access().trust, key_of, date());
         }
         state.current()
+    }
+
+    /// The same for a client's handshake.
+    ///
+    /// # Errors
+    /// The node has no certificate, but may find its authority in the log that it still replays.
+    /// Clients connect again after a closed connection, and give up after an alert.
+    pub(crate) fn for_handshake(&self) -> io::Result<Arc<Current>> {
+        let is_recovered = self.shared().is_some_and(|it| it.recovered.load(Ordering::Acquire));
+        let current = Some(self.current()).filter(|it| is_recovered || it.serves_tls());
+        current.ok_or_else(|| io::ErrorKind::ConnectionAborted.into())
     }
 
     /// The seconds until each kind of certificate expires; negative while it is not valid.

@@ -21,7 +21,7 @@ impl Encryption for PortTls {
     fn shake_hands(&self, stream: TcpStream, address: SocketAddr) -> Handshake<'_> {
         let Self(certificates, config) = self;
         Box::pin(async move {
-            let current = certificates.current();
+            let current = certificates.for_handshake().ok()?;
             let handshake = TlsAcceptor::from(Arc::clone(config(&current))).accept(stream).await;
             let stream = handshake.inspect_err(|it| certificates.note_failure(address, it)).ok()?;
             let chain = stream.get_ref().1.peer_certificates();

@@ -56,6 +56,16 @@ fn a_node_without_a_certificate_ends_the_handshake_with_an_alert() {
 }
 
 #[test]
+fn a_node_that_may_find_its_authority_in_its_log_closes_the_connection() {
+    let node = Node::master();
+    node.shared.recovered.store(false, std::sync::atomic::Ordering::Release);
+    let error = tls_client(&node, "").stream.write_all(b"PING\r\n").unwrap_err();
+    assert!(error.downcast::<rustls::Error>().is_err());
+    let (authority, _) = node.core(|core| node.tls.add_authority(&mut core.applier));
+    tls_client(&node, &authority.pem).send("QUIT\r\n").expect("+OK\r\n");
+}
+
+#[test]
 fn large_values_and_long_pipelines_arrive_whole() {
     let (node, bundle) = secured(Limits::DEFAULT);
     let (mut client, value) = (tls_client(&node, &bundle), "0123456789".repeat(10_000));
