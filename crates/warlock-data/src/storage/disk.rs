@@ -13,6 +13,10 @@
 //! deadlines  by hash    when those items expire: the index of that is loaded at the start
 //! stubs      by hash    a lone item without its long value: enough to overwrite it
 //! ```
+//!
+//! An emptied database, like a restore that failed, leaves a range of keys that no state refers to.
+//! A *sweep* deletes such ranges at the start, after each write-back, and when their last user is
+//! gone.
 
 mod cache;
 mod gap;

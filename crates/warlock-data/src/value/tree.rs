@@ -8,6 +8,10 @@
 //!
 //! Elements are packed into leaves, with nothing around them but their length. A long one has a
 //! leaf of its own, so that changes beside it do not copy it.
+//!
+//! Lists and streams change at their ends, and with many of them nothing stays in the cache. A
+//! large item therefore has its key and the roots of its trees in one allocation, and a leaf has
+//! free space at both ends.
 
 mod descent;
 mod keyed;

@@ -2,6 +2,8 @@
 //!
 //! The entries of a feed are an item of its database. The definitions of all feeds are one hidden
 //! record, from which the applier derives its [index](crate::keyspace::feeds).
+//!
+//! That record, `FEEDS`, is followed by the creators of the feeds, unless all of them are user 0.
 
 use warlock_data::base::deadline::Deadline;
 use warlock_data::base::error::Outcome;

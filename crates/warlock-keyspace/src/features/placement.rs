@@ -1,4 +1,6 @@
 //! Keeps the [`Placement`] in a hidden database.
+//!
+//! An act changes one field of one node, so concurrent changes of other fields are not lost.
 
 use std::sync::Arc;
 

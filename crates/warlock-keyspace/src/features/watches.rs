@@ -4,6 +4,8 @@
 //! key removes. A record that `EXEC` finds therefore proves that its key is unchanged. Without one,
 //! the [groups of keys](crate::keyspace::touched) decide, which never miss a change. Giving a
 //! record up is thus always safe, and nothing depends on learning that a client is gone.
+//!
+//! Remembering all recent changes instead would slow every write and enlarge every snapshot.
 
 use warlock_data::base::limits::{CLIENTS, EXPIRED_PER_BATCH};
 use warlock_data::base::placement::Key;

@@ -3,6 +3,10 @@
 //! A lookup follows pointers that are rarely cached: shard, segment, hash table, item. The lookups
 //! of different keys are independent. Taking each step for all keys before the next step for any
 //! lets the processor wait for many cache misses at once. Only the hashes are kept.
+//!
+//! Prefetching continues into large values. It uses only the value's type and knows nothing of
+//! commands, because a wrong guess costs only time. `scripts/bench --micro connection` measures the
+//! effect.
 
 pub mod hashed;
 

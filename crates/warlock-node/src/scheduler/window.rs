@@ -2,6 +2,9 @@
 //!
 //! Short commands share a window that follows the rate of the log. All commands count towards a
 //! hard limit, which bounds the memory while the log is slow.
+//!
+//! Far from the other nodes, data leaves in eighths of a window, because a node passes a message on
+//! only when all of it has arrived.
 
 use std::cell::Cell;
 use std::collections::VecDeque;

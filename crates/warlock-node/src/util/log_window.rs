@@ -2,6 +2,10 @@
 //!
 //! The window is the measured rate of the log times the round of a write that meets no queue: the
 //! bandwidth-delay product. A margin on top keeps the links busy, and is what others wait for.
+//!
+//! That round is at least the round trips to the master and to a quorum, as heartbeats measure
+//! them, so a longer route is not mistaken for a queue. Neither rises while the node sends much, so
+//! a queue is not mistaken for a longer route.
 
 use warlock_paxos::limits::FAR;
 use warlock_paxos::{Instant, Span};

@@ -2,6 +2,10 @@
 //!
 //! `O_DIRECT` is switched on the one descriptor of the file. A second descriptor could be refused
 //! at the limit of open files, and opening it would keep the file from being freed gradually.
+//!
+//! A direct write takes less processor time than one through the cache. `O_DSYNC` would save little
+//! more, and a second way to sync would need its own tests. The kernel drops the pages that a
+//! direct write replaces, so reading the log for a lagging peer reads the disk.
 
 use std::fs::File;
 use std::io::{self, IoSlice};

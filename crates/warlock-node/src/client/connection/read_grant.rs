@@ -1,4 +1,8 @@
 //! The right of a connection to read local state (L3).
+//!
+//! The host publishes until when the node was the master. A connection that was opened before that
+//! time gets linearizable reads despite plain `READONLY`, even if it was idle during the whole
+//! term.
 
 use warlock_paxos::{Instant, mutant};
 use warlock_store::Outlook;

@@ -1,4 +1,8 @@
 //! Batches the commands of a worker into chunks for the log, and queues its requests to the host.
+//!
+//! A worker keeps the commands of its clients in one slot. Two groups that take turns would let it
+//! serve one while the other is in the log. With three nodes on two cores, that gives smaller slots
+//! and no more writes a second.
 
 #[cfg(test)]
 mod tests;

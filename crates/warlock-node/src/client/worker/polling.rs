@@ -7,6 +7,9 @@
 //!
 //! Polling gains only at the moment of the answer. The worker therefore naps through most of the
 //! time that the log usually takes.
+//!
+//! With many workers, a few clients look like a single one to each of them. Only one worker of a
+//! node therefore polls at a time.
 
 use warlock_paxos::{Instant, Span};
 

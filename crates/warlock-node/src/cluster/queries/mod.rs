@@ -11,6 +11,8 @@
 //!
 //! The asker repeats what gets no answer. The challenge shows that a command is recent without
 //! comparing two clocks. A node treats itself like any other member.
+//!
+//! With `client.role = "master"`, a `CONFIG SET` of parameters of the node is a query too.
 
 mod asking;
 mod message;
