@@ -13,4 +13,4 @@ mod report;
 pub use hunt::{Hunt, HuntError};
 pub use list::{Hunter, MUTANTS, Mutant, draw};
 pub use prey::{Catch, run_range};
-pub use report::{Row, catalogue};
+pub use report::Row;
