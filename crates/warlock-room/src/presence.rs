@@ -161,7 +161,7 @@ impl Presence {
         self.peer(member)?.farewell.filter(|it| it.view <= membership.view())
     }
 
-    /// The membership in which only the heirs vote, if `own` may put it in force (T1).
+    /// The membership in which only the heirs vote, if `own` may put it in force (K9).
     ///
     /// A page that closes has time for one packet, and not for a change of the membership. So all
     /// other electors must have said farewell, in no later view, or one of them has yielded. Then

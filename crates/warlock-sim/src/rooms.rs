@@ -1,7 +1,7 @@
 //! Rooms of `warlock-room`, with tabs that open, close, crash, freeze and lose their links.
 //!
 //! A run is a series of rounds. Most have one step that leaves a majority, after which the room
-//! must settle (C2). A storm has many steps at once, and may cost the majority. Every entry that
+//! must settle (K2). A storm has many steps at once, and may cost the majority. Every entry that
 //! any tab gets is checked at once.
 
 mod tab;
@@ -68,7 +68,7 @@ pub fn run(seed: u64, is_traced: bool) -> Totals {
         };
         world.heal();
         if let Err(reason) = world.settle(PATIENCE) {
-            assert!(may_be_lost && !world.has_master(), "C2: the room does not settle: {reason}");
+            assert!(may_be_lost && !world.has_master(), "K2: the room does not settle: {reason}");
             world.totals.lost += 1;
             break;
         }

@@ -1,4 +1,4 @@
-// The benchmark C1 of docs/internals/rooms.md, in seconds. All tabs read the clock of this machine.
+// The benchmark K1 of docs/internals/rooms.md, in seconds. All tabs read the clock of this machine.
 /* global room */
 
 import { setTimeout as delay } from 'node:timers/promises';

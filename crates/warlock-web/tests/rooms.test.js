@@ -1,4 +1,4 @@
-// Rooms in real browsers: the checks C2 to C8 of docs/internals/rooms.md.
+// Rooms in real browsers: the checks K2 to K8 of docs/internals/rooms.md.
 /* global room, log, Room */
 
 import assert from 'node:assert/strict';
@@ -25,7 +25,7 @@ async function equalLogs() {
   return first;
 }
 
-test('C2: one master, equal members and equal logs after each random step', async () => {
+test('K2: one master, equal members and equal logs after each random step', async () => {
   const draw = seeded(2);
   let [{ master, voters }, lines] = [await tabs.furnish(3), 0];
   for (const step of range(Number(process.env.STEPS ?? size(8, 1000)))) {
@@ -55,11 +55,11 @@ test('C2: one master, equal members and equal logs after each random step', asyn
       range(lines).map((it) => `line ${it}`),
       `step ${step}`,
     );
-    if (step % 50 === 49) console.error(`C2: ${step + 1} steps`);
+    if (step % 50 === 49) console.error(`K2: ${step + 1} steps`);
   }
 });
 
-test('C6: a hidden tab stays the master', async (t) => {
+test('K6: a hidden tab stays the master', async (t) => {
   await tabs.furnish(3);
   const timeLine = async () => {
     const began = performance.now();
@@ -86,7 +86,7 @@ test('C6: a hidden tab stays the master', async (t) => {
   assert.equal((await equalLogs()).length, lines);
 });
 
-test('C3, C4: lines appear once and in order through kills, and the server sees none', async () => {
+test('K3, K4: lines appear once and in order through kills, and the server sees none', async () => {
   // No further test hides a tab.
   await tabs.relaunch({ hidesTabs: false });
   const captured = [];
@@ -150,7 +150,7 @@ test('C3, C4: lines appear once and in order through kills, and the server sees 
   }
 });
 
-test('C5: without the gateway the chat goes on, and a killed tab is removed', async () => {
+test('K5: without the gateway the chat goes on, and a killed tab is removed', async () => {
   const { master } = await tabs.furnish(3);
   tabs.relay.cut();
   await say(tabs.living[1], 'before');
@@ -160,7 +160,7 @@ test('C5: without the gateway the chat goes on, and a killed tab is removed', as
   assert.deepEqual(await equalLogs(), ['before', 'after']);
 });
 
-test('C7: Chromium, Firefox and warlockd are members of one room', async (t) => {
+test('K7: Chromium, Firefox and warlockd are members of one room', async (t) => {
   const firefox = await launchFirefox();
   t.after(() => firefox.close());
   const first = await tabs.open({ server: true });
@@ -171,7 +171,7 @@ test('C7: Chromium, Firefox and warlockd are members of one room', async (t) => 
   await tabs.kill(first);
   await say(tabs.living[0], 'with the server');
   await tabs.clear();
-  await t.test('C8: half of the tabs close at once in Firefox', () => closeHalves(firefox));
+  await t.test('K8: half of the tabs close at once in Firefox', () => closeHalves(firefox));
 });
 
 /** Rooms of two and of four tabs lose half of them at once, again and again. */
@@ -193,7 +193,7 @@ async function closeHalves(browser) {
   assert.deepEqual(await equalLogs(), lines);
 }
 
-test('C8: half of the tabs close at once in Chromium', () => closeHalves(tabs.browser));
+test('K8: half of the tabs close at once in Chromium', () => closeHalves(tabs.browser));
 
 test('a server keeps a room that all tabs have left, and returns after a restart', async () => {
   await tabs.furnish(2, { server: true });
@@ -332,7 +332,7 @@ test('the chat keeps the place of a reader, says what it leaves out, and returns
   );
 });
 
-test('C8: the chat says why it cannot write, and can with a voting server', async () => {
+test('K8: the chat says why it cannot write, and can with a voting server', async () => {
   const address = deployChat();
   for (const hasServer of [false, true]) {
     const first = await tabs.load(tabs.browser, address);

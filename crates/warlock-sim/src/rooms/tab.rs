@@ -100,25 +100,25 @@ impl Tab {
 }
 
 impl Truth {
-    /// T1: a view has one membership. Two of them could each elect a master.
+    /// K9: a view has one membership. Two of them could each elect a master.
     pub(super) fn check_view(&mut self, status: &Status) {
         let Some(master) = status.master else { return };
         let seats = Vec::from_iter(status.members.iter().map(|it| (it.node, it.votes)));
         let known = self.views.entry(master.view).or_insert_with(|| seats.clone());
-        assert_eq!(*known, seats, "T1: tabs have different members under {master}");
+        assert_eq!(*known, seats, "K9: tabs have different members under {master}");
     }
 
-    /// C3: all tabs get the same entries, and each line is there once, after the earlier ones.
+    /// K3: all tabs get the same entries, and each line is there once, after the earlier ones.
     fn check(&mut self, index: u64, entry: (NodeId, Bytes, u64)) {
         if let Some(known) = self.entries.get(usize::try_from(index).expect("it is small")) {
-            return assert_eq!(*known, entry, "C3: tabs have different entries at {index}");
+            return assert_eq!(*known, entry, "K3: tabs have different entries at {index}");
         }
         let mut words = str::from_utf8(&entry.1).expect("a tab has typed it").split(' ');
         let [tab, number] = [(); 2].map(|()| words.next().and_then(|it| it.parse().ok()));
         let (tab, number): (usize, usize) = tab.zip(number).expect("a tab has typed it");
         self.lines.resize(self.lines.len().max(tab + 1), 0);
         self.lines[tab] += 1;
-        assert_eq!(self.lines[tab], number as u64, "C3: a line of tab {tab} is lost or repeated");
+        assert_eq!(self.lines[tab], number as u64, "K3: a line of tab {tab} is lost or repeated");
         self.entries.push(entry);
     }
 }

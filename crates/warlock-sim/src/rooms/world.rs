@@ -74,7 +74,7 @@ impl World {
 
     pub(super) fn found(&mut self, settings: Settings) {
         self.add(Room::create(Instant::from_nanos(self.now), PeerId(0), settings), Kind::Tab);
-        self.settle(Span::from_millis(1000)).expect("C2: a founder is its own master");
+        self.settle(Span::from_millis(1000)).expect("K2: a founder is its own master");
     }
 
     pub(super) fn open(&mut self, kind: Kind) {
@@ -204,7 +204,7 @@ impl World {
         status.members.iter().find(|it| is_master(it.node)).map(|it| index(it.peer))
     }
 
-    /// C2: one master, equal members and equal logs. All links that are needed are whole.
+    /// K2: one master, equal members and equal logs. All links that are needed are whole.
     fn unrest(&self) -> Option<String> {
         let living = self.living();
         let first = &self.tabs[living[0]].status;
