@@ -16,7 +16,7 @@ pub struct Named {
     pub bounds: Bounds,
 }
 
-/// Worlds small enough for every change: together some ten million states.
+/// The worlds of `scripts/stages/model.sh`. `scripts/test-full` limits the states of each.
 pub const WORLDS: &[Named] = &[
     Named {
         name: "election",

@@ -1,5 +1,4 @@
-//! A reply "definitely not executed" is true: what was refused never appears (section 6 of the
-//! design, classes of replies).
+//! A reply "definitely not executed" is true: what was refused never appears.
 //!
 //! A value counts as refused at a key if every write that would put it there was refused. It must
 //! not be read at that key, by anybody, at any time: not before the refusal, not after it, not in

@@ -1,5 +1,5 @@
 //! A time to live is a lower bound, also across failovers: a key does not vanish early, and once
-//! it is gone it does not come back (section 4.2 of the design, "log clock").
+//! it is gone it does not come back (`docs/concepts/guarantees.md`, "Time and expiry").
 //!
 //! # What is guaranteed
 //!

@@ -1,4 +1,4 @@
-//! All replicas that have applied the same slots hold the same state (P5, section 5 of the design).
+//! All replicas that have applied the same slots hold the same state (P5).
 //!
 //! The first digest told for a slot is the truth; every later one is compared with it, also those
 //! of a node that restarted or that installed an image.

@@ -1,5 +1,4 @@
-//! Once the faults are over, a master serves within a bound and all nodes converge (section 4 of
-//! the design, "election").
+//! Once the faults are over, a master serves within a bound and all nodes converge.
 //!
 //! The host tells when the faults ended and what it sees; it asks after each event, or at least
 //! after the bound, whether something is overdue.
