@@ -1,4 +1,4 @@
-// The queue example on several machines: the checks Z1 to Z6 of docs/internals/local-apps.md.
+// The queue example on several machines. See docs/internals/local-apps.md.
 // The times that they name are measured by bench.js.
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// Shared sets and counters in Chromium: the checks O1 to O5 of docs/internals/shared-objects.md.
+// Shared sets and counters in Chromium. See docs/internals/shared-objects.md.
 /* global warlock, set, counter */
 
 import assert from 'node:assert/strict';

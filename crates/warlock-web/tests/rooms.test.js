@@ -1,4 +1,4 @@
-// Rooms in real browsers: the checks K2 to K8 of docs/internals/rooms.md.
+// Rooms in real browsers. See docs/internals/rooms.md.
 /* global room, log, Room */
 
 import assert from 'node:assert/strict';

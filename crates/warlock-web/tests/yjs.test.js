@@ -1,4 +1,4 @@
-// Unchanged y-websocket and y-webrtc clients: the check O8 of docs/internals/shared-objects.md.
+// Unchanged y-websocket and y-webrtc clients. See docs/internals/shared-objects.md.
 /* global doc, provider */
 
 import assert from 'node:assert/strict';
