@@ -19,8 +19,9 @@ def test_writes_wait_for_the_end_of_the_block(
         count: Any = section.incr(name)
         doubled = double([name])
         assert cluster.call("GET", name) is None
-        with pytest.raises(TypeError, match="result"):
-            bool(count)
+        for use in bool, str, "job-{}".format, lambda it: it == 1, lambda it: it != 1:
+            with pytest.raises(TypeError, match="result"):
+                use(count)
     assert (count.result, doubled.result) == (1, 2) and not cluster.holders(name)
     with pytest.raises(LockLost, match="released"):
         section.incr(name)

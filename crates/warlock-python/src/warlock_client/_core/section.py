@@ -22,8 +22,12 @@ class Collected:
     def __repr__(self) -> str:
         return f"<Collected {self._results[0]!r}>" if self._results else "<Collected>"
 
-    def __bool__(self) -> NoReturn:
+    def _refuse(self, *_: object) -> NoReturn:
         raise TypeError("a section collects its writes: use `.result` after the block")
+
+    # By default these succeed, so the program would test or store the placeholder.
+    __bool__ = __str__ = __format__ = __eq__ = _refuse
+    __hash__ = object.__hash__
 
     def __await__(self) -> Generator[None, None, "Collected"]:
         yield from ()
