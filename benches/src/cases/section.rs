@@ -115,7 +115,6 @@ struct Tables {
     script: Vec<Bar>,
     etcd: Vec<Bar>,
     slots: Vec<Bar>,
-    cpu: Vec<Bar>,
 }
 
 /// Each load gets a new cluster: else it would count the slots of what the others have left.
@@ -145,8 +144,8 @@ pub fn measure(root: &Path, options: &WarlockOptions, plan: Plan) -> Result<Vec<
             tables.add(&title, library, &sides, slots)?;
         }
     }
-    let Tables { valkey, script, etcd, slots, cpu } = tables;
-    Ok([valkey, script, etcd, slots, cpu].concat())
+    let Tables { valkey, script, etcd, slots } = tables;
+    Ok([valkey, script, etcd, slots].concat())
 }
 
 /// Every second round has the reverse order. Returns the slots of a section on Warlock.
@@ -177,19 +176,17 @@ impl Tables {
         sides: &[Side<'_>],
         slots: Spread,
     ) -> Result<()> {
-        let (ours, mut remark) = (&sides[1], "microseconds".to_owned());
+        let cpu = |side: &Side<'_>| side.spread(|it| it.client_us).map(|it| count(it.median));
+        let ours = &sides[1];
+        let mut remark = format!("client's CPU: {} us", cpu(ours)?);
         self.etcd.push(ours.against(&sides[0], title.to_owned())?);
         if let (Some(rival), [_, _, plain, script]) = (library.rival, sides) {
             self.valkey.push(ours.against(plain, format!("{title}, against {rival}"))?);
             self.script.push(ours.against(script, format!("{title}, against {rival} and script"))?);
-            remark =
-                format!("{remark}; {rival}: {}", count(plain.spread(|it| it.client_us)?.median));
+            remark = format!("{remark}; {rival}: {} us", cpu(plain)?);
         }
-        let own = |what, spread| {
-            row(format!("{what}: {title}"), Unit::Count, spread).on(ours.system.description())
-        };
-        self.slots.push(own("slots of a section", slots));
-        self.cpu.push(own("client's CPU time", ours.spread(|it| it.client_us)?).remark(remark));
+        let slots = row(format!("slots: {title}"), Unit::Count, slots);
+        self.slots.push(slots.on(ours.system.description()).remark(remark));
         Ok(())
     }
 }
