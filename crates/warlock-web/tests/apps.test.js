@@ -261,6 +261,10 @@ test('the shopping example shows a broken counter, and saves without its own nod
   await cluster.ask('SET app:shopping:guests many');
   await page.getByText('Cannot use app:shopping:guests').waitFor();
   assert.equal(await page.textContent('#guests'), '?');
+  await cluster.ask('SET app:shopping:guests -1');
+  await eventually(async () => assert.equal(await page.textContent('#guests'), '0'));
+  await page.getByRole('button', { name: 'One guest more' }).click();
+  await eventually(async () => assert.equal(await cluster.ask('GET app:shopping:guests'), '1'));
   await cluster.ask('DEL app:shopping:guests');
   await page.evaluate(() => navigator.serviceWorker.ready);
   await page.waitForFunction(() => Object.values(localStorage).some((it) => / .* /.test(it)));

@@ -39,8 +39,10 @@ async function start(): Promise<void> {
     showRows(byId('items'), items.values(), row);
     byId('empty').hidden = items.size > 0;
   });
+  // A counter has no minimum: two people can take the last guest away at the same time.
+  const shortfall = () => (guests.bigValue < 0n ? -guests.bigValue : 0n);
   guests.onChange(() => {
-    byId('guests').textContent = guests.error ? '?' : `${guests.bigValue}`;
+    byId('guests').textContent = guests.error ? '?' : `${guests.bigValue + shortfall()}`;
     // A button that is `disabled` would lose the focus.
     byId('fewer').ariaDisabled = `${guests.bigValue <= 0n}`;
   });
@@ -55,7 +57,7 @@ async function start(): Promise<void> {
     if (input.value.trim()) items.add(input.value.trim());
     input.value = '';
   };
-  byId('more').onclick = () => guests.error ?? guests.increment();
+  byId('more').onclick = () => guests.error ?? guests.increment(1 + Number(shortfall()));
   byId('fewer').onclick = () => guests.bigValue > 0n && guests.decrement();
 
   note.onChange = showStatus;
@@ -78,4 +80,7 @@ function fail(error: Error): void {
   byId('error').textContent = error.message;
 }
 
-start().catch(fail);
+start().catch((error: Error) => {
+  if (document.querySelector('main')!.hidden) byId('status').textContent = 'Not connected';
+  fail(error);
+});
