@@ -54,7 +54,9 @@ pub struct Participant {
 
 impl Status {
     pub(crate) fn of(now: Instant, member: &Member, presence: &Presence) -> Self {
-        let (membership, master) = (member.membership(), member.master(now));
+        let membership = member.membership();
+        // A peer that has slept may hear of the master of a view whose members it does not know.
+        let master = member.master(now).filter(|ballot| ballot.view <= membership.view());
         let silence = lease(membership).per_mille(SILENCE_PER_MILLE);
         let is_heard =
             |id| membership.member(id).is_some_and(|it| presence.is_heard(now, it, silence));

@@ -168,4 +168,9 @@ mod tests {
         );
         assert_eq!(run(3, false), run(3, false));
     }
+
+    #[test]
+    fn a_tab_that_wakes_shows_no_master_of_a_later_view() {
+        assert!(run(905_000_633, false).rounds > 0);
+    }
 }
