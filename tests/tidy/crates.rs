@@ -64,7 +64,7 @@ const CORE_LIBRARIES: &[(&str, &str)] = &[
     ),
     ("warlock-paxos", "bytes thiserror wincode"),
     ("warlock-rdb", "crc thiserror"),
-    ("warlock-resp", "thiserror"),
+    ("warlock-resp", "itoa thiserror"),
     ("warlock-room", "bytes thiserror wincode"),
     (
         "warlock-store",

@@ -27,7 +27,7 @@ pub fn parse(text: &[u8]) -> Option<i64> {
             return None;
         }
         // 19 digits at most: below 10^19, which a u64 holds.
-        magnitude = magnitude * 10 + u64::from(digit);
+        magnitude = magnitude.wrapping_mul(10).wrapping_add(u64::from(digit));
     }
     if negative { 0i64.checked_sub_unsigned(magnitude) } else { i64::try_from(magnitude).ok() }
 }
@@ -42,19 +42,7 @@ pub fn append(value: i64, out: &mut Vec<u8>) {
 
 /// Appends `value` in decimal.
 pub fn append_unsigned(value: u64, out: &mut Vec<u8>) {
-    let mut digits = [0u8; DIGITS_MAX];
-    let mut start = DIGITS_MAX;
-    let mut rest = value;
-    loop {
-        start -= 1;
-        let digit = u8::try_from(rest % 10).expect("a remainder of ten is one digit");
-        digits[start] = b'0' + digit;
-        rest /= 10;
-        if rest == 0 {
-            break;
-        }
-    }
-    out.extend_from_slice(&digits[start..]);
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
 
 #[cfg(test)]

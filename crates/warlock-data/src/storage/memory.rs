@@ -36,8 +36,8 @@ impl Storage for Memory {
 
 #[derive(Debug, Default)]
 pub struct Segments {
-    /// They cover equal ranges of hashes; none while there is no key. Up to 400,000 keys in all
-    /// shards there is one, and that is here: one place less to wait for.
+    /// They cover equal ranges of hashes; without keys there is at most a small one. Up to 400,000
+    /// keys in all shards there is one, and that is here: one place less to wait for.
     segments: SmallVec<[Segment; 1]>,
     keys: usize,
 }
@@ -100,8 +100,10 @@ impl Table for Segments {
             items.iter().for_each(Item::prefetch_key);
             items.shrink_to(2 * items.len(), |item| spread(hasher.hash(item.key())));
         }
+        // A few locks or jobs that come and go would otherwise allocate a table each time.
+        let is_worth_keeping = items.capacity() <= SHRUNK_MIN;
         self.keys -= 1;
-        if self.keys == 0 {
+        if self.keys == 0 && !(is_worth_keeping && self.segments.len() == 1) {
             self.segments = SmallVec::new();
         }
         Some(item)
@@ -303,6 +305,18 @@ mod tests {
         }
         let has = |name: [u8; 4]| table.find(hasher, hasher.key(&name)).is_some();
         assert!((0..30_000_u32).map(u32::to_le_bytes).all(has));
+    }
+
+    #[test]
+    fn a_table_without_keys_keeps_only_a_small_allocation() {
+        let (hasher, mut table) = (Hasher { seed: 7, shard_bits: 0 }, Segments::default());
+        for count in [2, 40, 30_000_u32] {
+            let names = || (0..count).map(u32::to_le_bytes);
+            names().for_each(|it| _ = table.put(hasher, hasher.hash(&it), Item::named(&it)));
+            assert!(names().all(|it| table.remove(hasher, hasher.key(&it)).is_some()));
+            assert!(table.is_empty() && table.page(hasher, 0, 0).items.is_empty());
+            assert_eq!(table.segments.len(), usize::from(count == 2), "after {count} keys");
+        }
     }
 
     #[test]

@@ -162,10 +162,10 @@ impl Contribution {
     pub fn of(item: &Item, db: usize) -> Self {
         debug_assert!(records::is_listed(db, item), "list this kind in records.rs");
         match item {
-            Item::Small(bytes) if db != PARTS && item.encoding() == Encoding::String => Self {
+            Item::Small(bytes) if item.encoding() == Encoding::String => Self {
                 digest: Item::small_digest(bytes, db),
                 bytes: item.head_footprint(0),
-                history_bytes: 0,
+                history_bytes: if db == PARTS { history_bytes(item, db) } else { 0 },
                 is_long: bytes.len() > SHORT_VALUE && item.is_long(),
                 is_pinned: item.is_pinned(),
                 deadline: item.deadline(),
