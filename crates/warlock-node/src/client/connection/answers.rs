@@ -131,6 +131,7 @@ impl<C: Connections> Courier<'_, C> {
 
     fn indexed(&mut self, ticket: u64, allowed: bool) {
         let Some(answered) = self.turn.read_indexes.answered(ticket) else { return };
+        self.turn.batcher.note_indexed(self.turn.now);
         if let Some(asked) = answered.fresh_from.filter(|_| allowed) {
             // The local state is now at least as fresh as the request.
             self.turn.shared.freshness.note(asked);

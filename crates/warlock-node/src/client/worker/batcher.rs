@@ -52,7 +52,7 @@ pub(crate) struct Batcher {
     unanswered: usize,
     /// When the last chunk left.
     sent: Instant,
-    /// What the worker waits for if a single client is writing, and since when.
+    /// What the worker waits for if it has a single client, and since when.
     awaited: Option<(Awaited, Instant)>,
     /// The bytes that the connections may have in flight.
     pub(crate) window: Window,
@@ -193,6 +193,20 @@ impl Batcher {
         self.unanswered -= commands;
         if self.unanswered == 0 && commands > 0 {
             self.awaited = self.awaited.map(|_| (Awaited::Command, now));
+        }
+    }
+
+    /// Records that a read index was requested. The answers of the log come first.
+    pub(super) fn note_index_asked(&mut self, is_lone: bool, now: Instant) {
+        if self.unanswered == 0 {
+            self.awaited = is_lone.then_some((Awaited::Index, now));
+        }
+    }
+
+    /// Records that a read index has come.
+    pub(crate) const fn note_indexed(&mut self, now: Instant) {
+        if matches!(self.awaited, Some((Awaited::Index, _))) {
+            self.awaited = Some((Awaited::Command, now));
         }
     }
 

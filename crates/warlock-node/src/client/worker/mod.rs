@@ -137,6 +137,7 @@ impl Turn {
         self.read_indexes.note_turn(self.now);
         if let Some((ticket, needs)) = self.read_indexes.next_request(self.now, cover) {
             self.batcher.ask(|worker| WorkerRequest::Index { worker, ticket, needs });
+            self.batcher.note_index_asked(self.read_indexes.has_lone_reader(), self.now);
         }
         if self.tracked.is_over(self.tracked_max()) {
             self.subscribers.broadcast(Bulletin::TrackingOverrun);

@@ -5,6 +5,8 @@
 //! or client are slow, and harmful on a busy processor, which a sleeping thread regains sooner than
 //! a yielding one. In these cases the awaited event is late, and the worker pauses its polling.
 //!
+//! A lone read that waits for its index is treated in the same way.
+//!
 //! Polling gains only at the moment of the answer. The worker therefore naps through most of the
 //! time that the log usually takes.
 //!
@@ -18,6 +20,8 @@ use warlock_paxos::{Instant, Span};
 pub enum Awaited {
     /// That the log answers.
     Answer,
+    /// That a read is confirmed, which takes no disk.
+    Index,
     /// That the client which has its reply goes on.
     Command,
 }
@@ -26,7 +30,7 @@ pub enum Awaited {
 #[derive(Debug)]
 pub struct Polling {
     /// For each kind of what is [`Awaited`].
-    kinds: [Patience; 2],
+    kinds: [Patience; 3],
     /// For how long after a chunk has left its answer is unlikely.
     nap: Span,
 }
@@ -41,12 +45,14 @@ struct Patience {
 }
 
 impl Polling {
-    /// Polls so long for an answer, and a tenth of that for a command; never if it is zero.
+    /// Polls so long for an answer, a quarter of that for an index, and a tenth for a command;
+    /// never if it is zero.
     #[must_use]
     pub fn new(span: Span) -> Self {
         let patience =
             |span| Patience { span, rest: REST_MIN, rests_until: Instant::from_nanos(0) };
-        Self { kinds: [span, span.per_mille(100)].map(patience), nap: Span::ZERO }
+        let kinds = [span, span.per_mille(250), span.per_mille(100)].map(patience);
+        Self { kinds, nap: Span::ZERO }
     }
 
     /// Until when to poll for what is awaited `since` then, if at all.

@@ -90,6 +90,11 @@ impl ReadIndexes {
         Some((number, needs))
     }
 
+    /// Whether a single connection waits for a ticket.
+    pub(super) fn has_lone_reader(&self) -> bool {
+        matches!(&self.in_flight[..], [ticket] if ticket.connections.len() == 1)
+    }
+
     /// Removes an answered ticket.
     pub(crate) fn answered(&mut self, ticket: u64) -> Option<Ticket> {
         let index = self.in_flight.iter().position(|open| open.number == ticket)?;
