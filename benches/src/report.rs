@@ -197,7 +197,7 @@ pub struct Bar {
     /// throughput, those of its one system.
     #[serde(default)]
     pub rates: Option<Vec<Rates>>,
-    /// Whether the manual omits this row, because the `rates` of another row say the same.
+    /// Whether the page of the manual leaves this row to its CSV file.
     #[serde(default)]
     pub is_detail: bool,
 }

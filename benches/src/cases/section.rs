@@ -186,7 +186,7 @@ impl Tables {
             remark = format!("{remark}; {rival}: {} us", cpu(plain)?);
         }
         let slots = row(format!("slots: {title}"), Unit::Count, slots);
-        self.slots.push(slots.on(ours.system.description()).remark(remark));
+        self.slots.push(slots.on(ours.system.description()).remark(remark).detail());
         Ok(())
     }
 }
