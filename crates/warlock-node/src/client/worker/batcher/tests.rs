@@ -136,3 +136,15 @@ fn a_request_that_only_queues_waits_a_moment_for_the_release() {
     assert_eq!(batcher.held_until(now.after(QUEUEING_HELD_MAX)), None);
     assert_eq!(submit(&mut batcher, b"LOCK.RELEASE"), None);
 }
+
+#[test]
+fn a_worker_polls_for_the_index_of_a_lone_reader_and_then_for_its_next_command() {
+    let (mut batcher, now) = (Batcher::new(0, 1, &Limits::DEFAULT), Instant::from_nanos(0));
+    batcher.note_index_asked(true, now);
+    assert!(matches!(batcher.awaited(), Some((Awaited::Index, _))));
+    batcher.note_indexed(now);
+    assert!(matches!(batcher.awaited(), Some((Awaited::Command, _))));
+    batcher.note_index_asked(false, now);
+    batcher.note_indexed(now);
+    assert!(batcher.awaited().is_none());
+}
