@@ -24,6 +24,8 @@ pub(super) struct Program {
     channel: Channel,
     /// The descendants that this process had before, such as the `tee` of a shell's `>(tee log)`.
     bystanders: Vec<i32>,
+    /// The watchdog has reported that no descendant is left, so none has to be looked for.
+    is_over: bool,
 }
 
 impl Program {
@@ -48,7 +50,7 @@ impl Program {
         {
             let _without = tcsetpgrp(io::stdin(), Pid::from_child(&watchdog));
         }
-        Ok(Self { watchdog, channel, bystanders })
+        Ok(Self { watchdog, channel, bystanders, is_over: false })
     }
 
     /// Has the watchdog start the program, and kill it `margin` before the guard expires.
@@ -71,6 +73,7 @@ impl Program {
             // A suspended watchdog reads nothing, and its socket fills up.
             let _full = timeout(margin, self.channel.send(&deadline)).await;
             if let Ok(report) = timeout(margin, self.channel.receive()).await {
+                self.is_over |= matches!(report, Some(Report::Ended(_) | Report::Expired));
                 return report;
             }
         }
@@ -88,14 +91,15 @@ impl Program {
     /// Kills whatever still runs, without relying on the watchdog. Returns the processes that have
     /// not ended in time.
     pub(super) async fn finish(self) -> Vec<i32> {
-        let Self { mut watchdog, channel, bystanders } = self;
+        let Self { mut watchdog, channel, bystanders, is_over } = self;
         drop(channel);
         let began = Instant::now();
         loop {
             let left = match watchdog.try_wait() {
                 Ok(Some(status)) if status.success() => return Vec::new(),
                 Ok(None) => {
-                    let left = kill_descendants(watchdog.id().cast_signed(), &[]);
+                    let root = watchdog.id().cast_signed();
+                    let left = if is_over { Vec::new() } else { kill_descendants(root, &[]) };
                     let _gone = kill_process_group(Pid::from_child(&watchdog), Signal::CONT);
                     left
                 }
