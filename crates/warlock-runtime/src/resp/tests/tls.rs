@@ -58,7 +58,7 @@ fn a_node_without_a_certificate_ends_the_handshake_with_an_alert() {
 #[test]
 fn a_node_that_may_find_its_authority_in_its_log_closes_the_connection() {
     let node = Node::master();
-    node.shared.recovered.store(false, std::sync::atomic::Ordering::Release);
+    node.shared.recovered.store(false, Ordering::Release);
     let error = tls_client(&node, "").stream.write_all(b"PING\r\n").unwrap_err();
     assert!(error.downcast::<rustls::Error>().is_err());
     let (authority, _) = node.core(|core| node.tls.add_authority(&mut core.applier));
