@@ -101,7 +101,7 @@ impl Table for Segments {
             items.shrink_to(2 * items.len(), |item| spread(hasher.hash(item.key())));
         }
         // A few locks or jobs that come and go would otherwise allocate a table each time.
-        let is_worth_keeping = items.capacity() <= SHRUNK_MIN;
+        let is_worth_keeping = items.allocation_size() <= KEPT_BYTES_MAX;
         self.keys -= 1;
         if self.keys == 0 && !(is_worth_keeping && self.segments.len() == 1) {
             self.segments = SmallVec::new();
@@ -274,6 +274,9 @@ const SHORT_PAGE: usize = 12;
 /// A segment whose table could hold this many times its keys is made smaller.
 const SHRINK_FACTOR: usize = 8;
 const SHRUNK_MIN: usize = 8;
+
+/// A table without keys may keep so much, which is room for seven.
+const KEPT_BYTES_MAX: usize = 160;
 
 #[cfg(test)]
 mod tests {
