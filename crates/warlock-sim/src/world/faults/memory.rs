@@ -182,7 +182,8 @@ impl World {
 
 /// A write that nobody asked for.
 fn hidden_write(value: &str) -> Bytes {
-    let words = [&b"SET"[..], b"flipped", value.as_bytes()];
+    // No quota has this prefix. Otherwise the key could change what clients are told.
+    let words = [&b"SET"[..], b"damaged", value.as_bytes()];
     let mut commands = Vec::new();
     entry::encode(entry::Head::command(HIDDEN), words.into_iter(), &mut commands);
     commands.into()
