@@ -326,7 +326,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.polling_us",
-        comment: "Microseconds to busy-wait for a write, 0 to 2000. 0 saves CPU time and adds \
+        comment: "Microseconds to busy-wait for a reply, 0 to 2000. 0 saves CPU time and adds \
                   latency.",
         kind: Kind::Time(0, 2000, Microseconds),
         standard: Standard::Default("2000"),

@@ -72,6 +72,7 @@ impl<'a> Record<'a> {
         let known = |number: Option<u64>| number.unwrap_or(UNKNOWN);
         let numbers =
             [slot, date_ms, token, known(granted_ms), known(waited_ms), known(renewed_ms)];
+        // The numbers overwrite all but the last byte, which is the end.
         let mut head = [end.map_or(OPEN, |it| it as u8); NUMBERS_LENGTH + 1];
         head[..NUMBERS_LENGTH].copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened());
         bytes.extend_from_slice(&head);
