@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Lets chaos happen to a cluster of real processes and checks everything that clients were told.
 #
-#   scripts/stages/chaos.sh [--minutes M] [--seed S] [--nodes 3|5|7] [--clients N] [--rate OPS]
-#                    [--folder DIR] [--old-programs DIR] [--local-reads]
+#   scripts/stages/chaos.sh [--minutes M | --each-kind] [--seed S] [--nodes 3|5|7] [--clients N]
+#                           [--rate OPS] [--only KIND,...] [--set KEY=VALUE]... [--folder DIR]
+#                           [--old-programs DIR] [--local-reads]
 #
 # Needs root, for networks, disks and clocks of the nodes' own. Exit codes: 0 nothing found,
 # 1 something found (a folder with histories, logs and data directories is kept, and its
