@@ -202,6 +202,10 @@ test('locks share a session, and one that is lost leaves the others held', async
   await eventually(() => assert.ok(!forced.isHeld && !limited.isHeld));
   await take(3);
   assert.ok(kept.isHeld);
+  await eventually(async () => {
+    const { holds } = JSON.parse(await cluster.ask(`LOCK.HISTORY ${limited.name}`));
+    assert.equal(holds.find((it) => it.token === limited.token)?.ended, 'released');
+  });
 });
 
 test('an idle session does not keep a program from ending', async () => {

@@ -93,8 +93,9 @@ export class Lock {
     try {
       const token = await new Waiter(ledger, request, terms).wait();
       session.signal.throwIfAborted();
-      if (maxHold !== Infinity) session.limit(maxHold);
-      return new Lock(token, request, ledger, calls);
+      const lock = new Lock(token, request, ledger, calls);
+      if (maxHold !== Infinity) session.limit(maxHold, () => lock.finish());
+      return lock;
     } catch (error) {
       // If an earlier attempt of a try is granted after all, the next listing finds it.
       const hasNoClaim = wait === 0 && error instanceof WarlockError && error.code === 'lock-held';

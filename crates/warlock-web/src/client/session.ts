@@ -71,6 +71,7 @@ export class Session {
   readonly #ending = new AbortController();
   #isOver = false;
   #timer: Timer | undefined;
+  #release: (() => Promise<unknown>) | undefined;
 
   /** @internal */
   constructor(
@@ -103,8 +104,12 @@ export class Session {
     return !this.isAlive && this.lease.loss === LOSSES.overdue;
   }
 
-  /** @internal Ends the session after so many milliseconds, whether or not it is renewed. */
-  limit(ms: number): void {
+  /**
+   * @internal Ends the session after so many milliseconds, whether or not it is renewed. It first
+   * calls `release`, because the history counts a lock that ends with its session as lost.
+   */
+  limit(ms: number, release?: () => Promise<unknown>): void {
+    this.#release = release;
     if (this.isAlive) this.lease.limit(ms);
     this.#watch();
   }
@@ -137,11 +142,12 @@ export class Session {
     this.lease.end(LOSSES.ended);
     clearTimeout(this.#timer);
     // After its longest hold, the holder has as long to stop as before an expiry.
-    const leave = () => {
-      if (reason === LOSSES.overdue) this.close().catch(() => undefined);
-      else this.owner.forget(this);
+    const leave = async () => {
+      if (reason !== LOSSES.overdue) return this.owner.forget(this);
+      await this.#release?.().catch(() => undefined);
+      await this.close().catch(() => undefined);
     };
-    this.#timer = inBackground(leave, this.lease.state.ttl * (1 - TRUSTED_SHARE));
+    this.#timer = inBackground(() => void leave(), this.lease.state.ttl * (1 - TRUSTED_SHARE));
     this.#ending.abort(new WarlockError('lost', `the session is over: ${reason}`));
   }
 }
