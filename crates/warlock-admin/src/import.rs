@@ -136,7 +136,7 @@ fn interrupted(phase: Phase) -> Failure {
         | Phase::Finishing => (
             ErrorCode::Unknown,
             "interrupted; the cluster holds a part of the data",
-            "Empty it with `exec FLUSHALL` and the same --addr, and import again.",
+            "Import again with --replace, or after `exec FLUSHALL`, which deletes all its keys.",
         ),
     };
     Failure { code, message: message.to_owned(), next }
@@ -161,7 +161,7 @@ fn read_failed(error: &io::Error) -> Failure {
     Failure {
         code: ErrorCode::ImportFailed,
         message: format!("cannot read the source: {error}"),
-        next: "Import again, into an empty cluster; the log of the source may show the cause.",
+        next: "Import again; the log of the source may show the cause.",
     }
 }
 

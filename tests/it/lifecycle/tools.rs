@@ -144,7 +144,9 @@ impl Tools {
             let clients = text(&node.call("CLIENT LIST"));
             (!clients.contains("warlock-admin:import")).then_some(()).ok_or(clients)
         });
-        node.call("FLUSHALL");
+        if self.life.draw.below(2) == 0 {
+            node.call("FLUSHALL");
+        }
         let (code, import) = self.run_beside_writers(&line);
         let lost = import["skipped"].as_array().unwrap().iter().filter(|it| it["lost"] == true);
         let count = |it: &Json| usize::try_from(it["count"].as_u64().unwrap()).unwrap();

@@ -1,5 +1,6 @@
 //! Moving in from a real Redis.
 
+mod killed;
 mod secured;
 mod sources;
 
@@ -273,27 +274,4 @@ fn a_scan_beside_a_writer_says_that_the_source_has_changed() {
     }
     let finished = scan.finish();
     assert!(finished.code == Some(10) && finished.log.contains("has changed"), "{}", finished.log);
-}
-
-#[test]
-fn a_killed_import_is_reported_until_the_cluster_is_emptied() {
-    needs!("redis-server");
-    let cluster = Cluster::start();
-    let mut redis = Redis::start(&cluster, &[]);
-    redis.run("SET session me EX 600");
-    let (node, follower) = (cluster.node(2), level(&cluster, &redis, &[]));
-    let backup = redis.directory.join("backup");
-    assert_eq!(operate(node, &["backup", backup.to_str().unwrap()]).status.code(), Some(4));
-    let export = ["export", "-", "--from", backup.to_str().unwrap()];
-    assert_eq!(operate(node, &export).status.code(), Some(4));
-    follower.kill();
-    let await_status = |start: &str, part: &str| {
-        eventually(start, || {
-            let status = String::from_utf8(operate(node, &["status"]).stdout).unwrap();
-            (status.starts_with(start) && status.contains(part)).then_some(()).ok_or(status)
-        });
-    };
-    await_status("degraded", "import");
-    node.connect().ok(&["FLUSHALL"]);
-    await_status("healthy", "");
 }

@@ -190,7 +190,7 @@ async fn dispatch(
             return backup::backup(&client, &login, (file, overwrite), keep, output).await;
         }
         Action::Export(export) => return backup::export(&client, &login, export, output).await,
-        Action::Verify { file } => backup::verify(file, output)?,
+        Action::Verify { file } => return backup::verify(file, output),
         Action::Import(request) => return import(arguments, login, request, output).await,
         Action::Undo(request) => return undo::undo(request, &client, login, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,

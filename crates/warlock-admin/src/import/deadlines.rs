@@ -79,6 +79,14 @@ impl HeldDeadlines {
         in_ms.inspect(|name| words[unit] = name.to_vec());
     }
 
+    /// Also releases the deadlines that a killed import has held.
+    pub(super) fn adopt_abandoned(&mut self) {
+        let now_ms = super::now_ms().saturating_add_signed(self.ahead_ms);
+        (self.earliest_ms, self.latest_ms) = (now_ms.saturating_sub(HELD_MS), now_ms + HELD_MS);
+        let (earliest_ms, latest_ms) = self.fields_ms.unwrap_or((now_ms, now_ms));
+        self.fields_ms = Some((earliest_ms.min(self.earliest_ms), latest_ms.max(self.latest_ms)));
+    }
+
     /// Gives all keys and fields their true deadlines.
     pub(super) fn release_all(
         &self,

@@ -18,7 +18,7 @@ use super::follow::{Follower, Stream};
 use super::libraries::Libraries;
 use super::limits::{CLOCK_TOLERANCE_MS, READ_LENGTH};
 use super::load::Loader;
-use super::preflight::{refuse_if_evicting, refuse_unless_fit};
+use super::preflight::{Found, refuse_if_evicting, refuse_unless_fit};
 use super::progress::{Phase, Progress};
 use super::report::Report;
 use super::source::scan::{WriteCount, scan};
@@ -50,13 +50,16 @@ pub(super) fn run(
     let mut servers = named.map(|named| servers(named, options, &cluster)).transpose()?;
     let name = servers.as_ref().map(Servers::name);
     report.source = name.or_else(|| Some(files.as_ref()?.name.clone())).unwrap_or_default();
-    let has_keys = !options.verify_only && refuse_unless_fit(&mut cluster, options)?;
+    let Found { has_keys, marker } = match options.verify_only {
+        true => Found::default(),
+        false => refuse_unless_fit(&mut cluster, options)?,
+    };
     let ahead_ms = cluster.clock_ahead_ms()?.unwrap_or(0);
     let libraries = Libraries::of(&mut cluster, options.replace)?;
-    let (writer, deadlines) = (Writer::new(cluster)?, HeldDeadlines::new(false, 0));
     let mut job = Job {
-        writer,
-        deadlines,
+        takes_over: marker.is_some(),
+        writer: Writer::new(cluster, marker)?,
+        deadlines: HeldDeadlines::new(false, 0),
         libraries,
         users: None,
         scanned: Vec::new(),
@@ -73,13 +76,7 @@ pub(super) fn run(
             warnings.into_iter().for_each(|text| job.warn(text));
         }
     }
-    if has_keys && options.follow {
-        job.warn(
-            "the cluster has keys: a followed write to one that is not in the copy builds on the \
-             cluster's value; compare with --verify"
-                .into(),
-        );
-    }
+    job.warn_of_earlier_keys(has_keys && options.follow);
     if !options.verify_only {
         let copied = match &mut servers {
             Some(servers) => job.take_servers(&mut servers.sources, options),
@@ -101,6 +98,8 @@ pub(super) fn run(
 }
 
 struct Job<'a> {
+    /// An earlier import was killed, and has left its marker and its placeholder deadlines.
+    takes_over: bool,
     writer: Writer,
     deadlines: HeldDeadlines,
     libraries: Libraries,
@@ -123,6 +122,23 @@ impl Job<'_> {
             self.warn("the source is a replica, and may lack the last writes of its master".into());
         }
         Ok(())
+    }
+
+    fn warn_of_earlier_keys(&mut self, follows_onto_keys: bool) {
+        if self.takes_over {
+            self.warn(
+                "an earlier import was killed: keys that it copied stay, even if the source has \
+                 deleted them since"
+                    .into(),
+            );
+        }
+        if follows_onto_keys {
+            self.warn(
+                "the cluster has keys: a followed write to one that is not in the copy builds on \
+                 the cluster's value; compare with --verify"
+                    .into(),
+            );
+        }
     }
 
     /// Imports files into a cluster that `has_keys`, or is empty.
@@ -286,6 +302,9 @@ impl Job<'_> {
         let mut result = copied;
         if self.writer.has_sent() || result.is_ok() {
             self.progress.begin(Phase::Finishing, 0);
+            if self.takes_over {
+                self.deadlines.adopt_abandoned();
+            }
             let released = self.deadlines.release_all(&mut self.writer, self.progress);
             result = result.and(released.and_then(|()| self.writer.finish()));
         }
@@ -314,7 +333,7 @@ impl Job<'_> {
             true => Failure {
                 code: ErrorCode::Unknown,
                 message: format!(
-                    "{}; the cluster may lack data, and is to be emptied before another import",
+                    "{}; the cluster may lack data, and another import needs it empty or --replace",
                     failure.message
                 ),
                 ..failure

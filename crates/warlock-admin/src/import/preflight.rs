@@ -13,19 +13,33 @@ use crate::cli::Import;
 use crate::output::counted;
 use crate::output::failure::Failure;
 
-/// Refuses a cluster that would lose its own keys or the imported ones. Says whether it has keys.
-pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Result<bool, Failure> {
+/// What the cluster holds before an import.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) has_keys: bool,
+    /// The marker of an import that was killed.
+    pub(super) marker: Option<Value>,
+}
+
+/// Refuses a cluster that would lose its own keys or the imported ones.
+pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Result<Found, Failure> {
     // This read also brings the node up to date: `INFO` and `CONFIG` alone may be stale.
-    if cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", MARKER]))?[0] != Value::Null {
+    let marker = cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", MARKER]))?.remove(0);
+    let marker = Some(marker).filter(|it| *it != Value::Null);
+    if let Some(Value::Error(text)) = &marker {
+        return Err(super::refusal("GET", text));
+    }
+    if marker.is_some() && (!options.replace || cluster.has_client(MARKER)) {
         return Err(Failure {
             code: ErrorCode::ImportFailed,
             message: "another import is under way, or was killed".to_owned(),
-            next: "Wait for its end; if none runs, empty the cluster with `exec FLUSHALL`.",
+            next: "Wait for its end. If none runs, add --replace, or run `exec FLUSHALL`, which \
+                   deletes all keys.",
         });
     }
     refuse_if_evicting(cluster)?;
     match cluster.keys()? {
-        keys if keys == 0 || options.replace => Ok(keys > 0),
+        keys if keys == 0 || options.replace => Ok(Found { has_keys: keys > 0, marker }),
         keys => Err(Failure {
             code: ErrorCode::ImportFailed,
             message: format!("the cluster is not empty: it holds {}", counted(keys, "key")),

@@ -72,7 +72,10 @@ struct Entry {
 }
 
 impl Writer {
-    pub(super) fn new(mut cluster: Cluster) -> Result<Self, Failure> {
+    /// `abandoned` is the marker of a killed import, which this one takes over.
+    pub(super) fn new(mut cluster: Cluster, abandoned: Option<Value>) -> Result<Self, Failure> {
+        let mut marker = Marker::new(MARKER);
+        marker.held = abandoned.unwrap_or(Value::Null);
         cluster.name_client(MARKER);
         let limit = cluster.call(&[b"CONFIG", b"GET", b"proto-max-bulk-len"])?;
         let limit = items(&limit).get(1).and_then(|limit| parse(bytes(limit)));
@@ -83,7 +86,7 @@ impl Writer {
             request_length_max: limit.unwrap_or(REQUEST_LENGTH),
             name: format!("{}-{}", super::now_ms(), std::process::id()),
             transactions: 0,
-            marker: Marker::new(MARKER),
+            marker,
             bytes: Vec::new(),
             entries: Vec::new(),
             plain: Vec::new(),

@@ -74,6 +74,9 @@ pub(crate) enum Refusal {
     Unsecured,
 }
 
+const OF_IMPORT: &str = "An import had not finished when the backup was taken, so keys are missing \
+    and TTLs may be wrong. Repeat the import with --replace.\n";
+
 const OVERRULED: &str = "An old node still runs, so the key of the CA is not used.\n";
 
 /// How a backup is restored.
@@ -140,6 +143,7 @@ pub(crate) fn restore(
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
     let aside = order.is_for_init.then(|| disk.set_aside()).transpose().in_directory(settings)?;
     let mut report = summary(settings, &backup) + warning + overruled;
+    report.extend(backup.contents.has_import_marker.then_some(OF_IMPORT));
     fill(settings, disk, (&backup, reader), lineage, key).in_directory(settings)?;
     report.extend(aside.flatten().map(|it| format!("The earlier data is in {}.\n", it.display())));
     if order.is_for_init {

@@ -22,6 +22,9 @@ use super::write::{DATA, ELEMENTS, END, HEADER, LARGE, RDB, RECORD_HEADER, SORTE
 use crate::keyspace::records::is_etcd;
 use crate::keyspace::state::Checkpoint;
 
+/// The key that `warlock-admin import` keeps until it has finished.
+pub(crate) const IMPORT_MARKER: &[u8] = b"warlock-admin:import";
+
 /// A snapshot being read into a second state. After the first chunk, several threads may add chunks
 /// concurrently.
 #[derive(Debug)]
@@ -93,6 +96,8 @@ pub struct Contents {
     pub keys: Option<u64>,
     /// Users, the security policy or keys have been set.
     pub has_access: bool,
+    /// An import had not finished. This is not detected in the data of a backing Redis.
+    pub has_import_marker: bool,
     /// The keys of the etcd API, if that has been used.
     pub etcd_keys: Option<u64>,
 }
@@ -110,6 +115,7 @@ struct Progress {
     /// Parts of the data of a backing Redis by where they begin, each with its length.
     rdb: BTreeMap<u64, (u64, Vec<u8>)>,
     has_access: bool,
+    has_import_marker: bool,
 }
 
 impl Restore {
@@ -233,7 +239,10 @@ impl Restore {
                 spill.write(&self.shards)?;
             }
         }
+        let is_marker = |it: &Record<'_>| item::key_of(it.bytes) == Some(IMPORT_MARKER);
+        let has_import_marker = !self.keeps_items && records.iter().any(is_marker);
         let mut progress = self.progress.lock();
+        progress.has_import_marker |= has_import_marker;
         let is_access = |it: &Record<'_>| it.db == PARTS && item::key_of(it.bytes) == Some(ACCESS);
         progress.has_access |= sums[PARTS].bytes > 0 && records.iter().any(is_access);
         for (total, sum) in progress.sums.iter_mut().zip(sums) {
@@ -342,10 +351,12 @@ impl Audit {
         // The head of a large value begins with the length of its first tree.
         let etcd_keys =
             etcd.and_then(|(.., it)| it.head().first_chunk().copied().map(u64::from_le_bytes));
+        let has_import_marker = progress.has_import_marker;
         drop(progress);
         let Restored { stats, checkpoint, rdb, .. } = self.0.finish()?;
         let keys = stats.databases[..DATABASES].iter().map(|db_stats| db_stats.keys).sum();
-        Ok(Contents { checkpoint, keys: rdb.is_none().then_some(keys), has_access, etcd_keys })
+        let keys = rdb.is_none().then_some(keys);
+        Ok(Contents { checkpoint, keys, has_access, has_import_marker, etcd_keys })
     }
 }
 

@@ -127,7 +127,7 @@ impl Job<'_> {
             // The name warns later users that the file may be incomplete.
             name.as_mut_os_string().push(".unconfirmed");
         }
-        // An export finds the marker among the keys.
+        // The data of a backing Redis is opaque in a backup, so the cluster is asked too.
         let (is_backup, login) = (self.order.dialect.is_none(), self.login);
         let is_importing = async || {
             is_backup && confirmed && Unfinished::find(&source.client, login).await.is_some()
@@ -199,7 +199,7 @@ impl Job<'_> {
                 .advise("Name your server with --for. --for redis-7.2 accepts the loss."));
         }
         let is_partial = is_lossy || exported.is_some_and(|it| it.lacks_keys());
-        let is_of_import = exported.is_some_and(|it| it.has_import_marker);
+        let is_of_import = written.has_import_marker();
         partial.map_or(Ok(()), |partial| partial.finish(self.order.overwrite))?;
         self.output.progress_end();
         if let Written::Backup(VerifiedBackup::Checksums(newer)) = &written {

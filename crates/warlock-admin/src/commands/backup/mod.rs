@@ -67,16 +67,18 @@ struct Done {
 }
 
 /// Checks a backup, and shows its contents.
-pub(super) fn verify(file: &Path, output: &Output) -> Result<(), Failure> {
+pub(super) fn verify(file: &Path, output: &Output) -> Result<ExitCode, Failure> {
     let backup =
         open(file).and_then(VerifiedBackup::read).map_err(|error| invalid(file, &error))?;
     if let VerifiedBackup::Checksums(newer) = &backup {
         let message = unverified_records(file, newer);
         return Err(Failure::new(ErrorCode::BackupTooNew, message));
     }
-    let (object, text) = summary(file, &Written::Backup(backup), None);
-    output.show(&object, &text);
-    Ok(())
+    let (name, written) = (file.to_owned(), Written::Backup(backup));
+    let is_of_import = written.has_import_marker();
+    let done =
+        Done { name, written, confirmed: None, is_stdout: false, is_partial: false, is_of_import };
+    Ok(done.show(output, None))
 }
 
 /// Writes a backup into a file, or under a dated name into a directory.
@@ -94,7 +96,10 @@ pub(super) async fn backup(
         }
         let series = Series::of(client, order.name).await?;
         let name = series.next_name(SystemTime::now());
-        let done = write(client, login, Order { name: &name, ..order }, output).await?;
+        let mut done = write(client, login, Order { name: &name, ..order }, output).await?;
+        if done.is_of_import && done.name == name {
+            done.name = Series::disqualify(&name).map_err(|error| unwritten(&name, &error))?;
+        }
         let is_sound = done.confirmed == Some(true)
             && !done.is_of_import
             && matches!(done.written, Written::Backup(VerifiedBackup::Records(_)));

@@ -62,6 +62,12 @@ impl Series {
         }
     }
 
+    /// Renames a backup so that it does not count among those that are kept.
+    pub(super) fn disqualify(backup: &Path) -> io::Result<PathBuf> {
+        let name = backup.with_added_extension("unconfirmed");
+        fs::rename(backup, &name).map(|()| name)
+    }
+
     /// Deletes what is older than the `keep` backups up to `newest`, and returns the names.
     pub(super) fn prune(&self, newest: &Path, keep: NonZeroUsize) -> io::Result<Vec<PathBuf>> {
         let mut own = Vec::new();

@@ -36,6 +36,17 @@ pub(super) enum Written {
     Rdb { export: Export, dialect: Dialect, bytes: u64 },
 }
 
+impl Written {
+    /// Whether the file shows that an import had not finished.
+    pub(super) const fn has_import_marker(&self) -> bool {
+        match self {
+            Self::Backup(VerifiedBackup::Records(backup)) => backup.contents.has_import_marker,
+            Self::Backup(VerifiedBackup::Checksums(_)) => false,
+            Self::Rdb { export, .. } => export.exported.has_import_marker,
+        }
+    }
+}
+
 /// Why a file was not written completely.
 #[derive(Debug)]
 pub(super) enum WriteError {

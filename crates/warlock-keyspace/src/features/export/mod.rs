@@ -26,6 +26,7 @@ use warlock_data::base::placement::Order;
 use warlock_data::storage::saved::{Header, RestoreError, SNAPSHOT_VERSION};
 
 use crate::features::shadows;
+use crate::snapshot::restore::IMPORT_MARKER;
 use crate::snapshot::write::{DATA, END, HEADER, RDB};
 
 /// What an export contains, and for whom.
@@ -118,7 +119,7 @@ impl Output<'_> {
             return None;
         }
         // `warlock-admin` records its progress in these keys.
-        let is_import = name == b"warlock-admin:import";
+        let is_import = name == IMPORT_MARKER;
         if is_import || name.starts_with(b"warlock-admin:undo:") {
             self.exported.has_import_marker |= is_import;
             return None;
