@@ -161,8 +161,12 @@ fn each_write_is_followed_once_while_nodes_are_killed() {
                  redis.call('LPOP', 'queue', 150) redis.call('EXPIRE', 'session', 600) \
                  redis.call('PUBLISH', 'news', 'x')";
     let mut write_until = |what: &str, is_so: &mut dyn FnMut() -> bool| {
+        // A writer without an end would outrun a slow cluster.
+        let mut writes = std::iter::repeat_n(["EVAL", write, "0"], 150);
         eventually(what, || {
-            redis.client.ok(&["EVAL", write, "0"]);
+            if let Some(words) = writes.next() {
+                redis.client.ok(&words);
+            }
             if is_so() { Ok(()) } else { Err(follower.log_text()) }
         });
     };

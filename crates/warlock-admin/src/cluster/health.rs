@@ -17,8 +17,8 @@ const VOTERS_MAX: usize = 7;
 
 const SILENT: &str = "it gives this machine no answer at";
 
-const KILLED_IMPORT: &str = "an import was killed, so keys are missing and TTLs may be wrong: import \
-    again with --replace, or into an emptied cluster";
+const KILLED_IMPORT: &str = "an import was killed, so keys are missing and TTLs may be wrong: \
+    import again with --replace, or into an emptied cluster";
 
 /// The state of a cluster, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

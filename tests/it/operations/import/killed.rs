@@ -10,7 +10,8 @@ use super::{import, level};
 
 fn await_status(cluster: &Cluster, start: &str, part: &str) {
     eventually(start, || {
-        let status = String::from_utf8(operate(cluster.node(2), &["status"]).stdout).unwrap();
+        let output = operate(cluster.node(2), &["status"]);
+        let status = String::from_utf8_lossy(&output.stdout).into_owned();
         (status.starts_with(start) && status.contains(part)).then_some(()).ok_or(status)
     });
 }
