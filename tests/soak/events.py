@@ -53,6 +53,8 @@ class Events:
 
     def upgrade(self) -> None:
         upgrade()
+        for program in self.programs:
+            program.upgrade()
         # It is never reached, but tells the size of the pages from that of all other data.
         admin("quota set cache: 1gb")
 

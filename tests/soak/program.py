@@ -49,6 +49,9 @@ class Program(ABC):
     def reload(self) -> None:
         """Makes the program use its new password or certificates."""
 
+    def upgrade(self) -> None:
+        """Replaces Warlock's package of the last release, when all nodes are upgraded."""
+
     @contextmanager
     def without_majority(self) -> Iterator[None]:
         """Surrounds a time in which the cluster does not serve. Most programs only wait."""

@@ -17,6 +17,7 @@ from .program import Program
 from .users import User
 
 TARGET, CLIENTS = Path(os.environ["SOAK_TARGET"]), Path(__file__).resolve().with_name("clients")
+OLD_PACKAGES, CRATES = Path(os.environ["OLD_PACKAGES"]), CLIENTS.parents[2] / "crates"
 NODES, GATEWAYS = ",".join(NETWORK.addresses()), ",".join(NETWORK.addresses("gateway"))
 # A job is delayed by up to 90 s, and runs again within a minute if its worker has lost it.
 JOB_PATIENCE_S = 240
@@ -40,13 +41,25 @@ class Counters(Program):
         self.user = User(language, "--prefix count:")
         self.names = [f"{language}{it}" for it in (1, 2)]
         self.ledger = Ledger("counter.jsonl")
+        self.packages = OLD_PACKAGES
 
     def start(self) -> None:
         for name in self.names:
-            if self.user.name == "python":
-                start(name, sys.executable, "", CLIENTS / "counter.py", name, NODES)
-            else:
-                start(name, "node", "", CLIENTS / "counter.mjs", name, GATEWAYS)
+            self.start_one(name)
+
+    def start_one(self, name: str) -> None:
+        if self.user.name == "python":
+            package = f"PYTHONPATH={self.packages}/warlock-python/src"
+            start(name, "env", "", package, sys.executable, CLIENTS / "counter.py", name, NODES)
+        else:
+            module = self.packages / "warlock-web/dist/index.js"
+            start(name, "node", "", CLIENTS / "counter.mjs", module, name, GATEWAYS)
+
+    def upgrade(self) -> None:
+        self.packages = CRATES
+        for name in self.names:
+            stop(name)
+            self.start_one(name)
 
     def progress(self) -> int:
         records = self.ledger.read()

@@ -1,10 +1,10 @@
-// The same as counter.py, through the gateway. Usage: counter.mjs NAME GATEWAYS
+// The same as counter.py, through the gateway. Usage: counter.mjs MODULE NAME GATEWAYS
 import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../../crates/warlock-web/dist/index.js';
 
-const [name, gateways] = process.argv.slice(2);
+const [module, name, gateways] = process.argv.slice(2);
+const { connect } = await import(module);
 const options = { ttl: 10_000 };
 const note = (record) => appendFileSync('counter.jsonl', `${JSON.stringify(record)}\n`);
 // The same clock as Python's time.monotonic.
