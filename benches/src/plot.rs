@@ -14,11 +14,11 @@ const TOP: f64 = 68.0;
 const BOTTOM: f64 = 368.0;
 
 /// It has its own background, so that it reads the same on a dark page.
-const HEAD: &str = r##"<svg xmlns="http://www.w3.org/2000/svg" width="760" height="420"
-  viewBox="0 0 760 420" role="img" font-family="sans-serif" font-size="12" fill="#1f2937"
+const HEAD: &str = r##"<svg xmlns="http://www.w3.org/2000/svg" width="780" height="420"
+  viewBox="0 0 780 420" role="img" font-family="sans-serif" font-size="12" fill="#1f2937"
   text-anchor="middle">
 <title>Latency against throughput of durable writes</title>
-<rect width="760" height="420" rx="6" fill="#fff"/>
+<rect width="780" height="420" rx="6" fill="#fff"/>
 <text x="740" y="26" text-anchor="end">The numbers at the points are clients.</text>
 "##;
 
