@@ -68,6 +68,8 @@ echo "pods: a fourth pod joins"
 apply < <(scripts/stages/chart --render --set "$values,size=4")
 for pod in 2 1 0; do stop "$pod" && start "$pod" && await_ready "$pod"; done
 start 3
+# As with kubectl exec, the container has started: otherwise its command could replace the token.
+await_page /healthz 3 >/dev/null
 admin --addr warlock token create ">$VOLUME/token"
 inside 3 'warlock-admin --timeout 60s join warlock-0.warlock-nodes:7379'
 await_ready 3
