@@ -362,7 +362,7 @@ impl Drop for Events {
     }
 }
 
-/// Counts the bytes of [`Events`] that the workers have not given to their connections.
+/// Counts the bytes of the events that the workers have not given to their connections.
 #[derive(Clone, Debug, Default)]
 pub struct Undelivered(Arc<AtomicUsize>);
 
