@@ -45,7 +45,7 @@ clean() {
     for process in "${processes[@]}"; do
         while grep --quiet --no-messages '^State:.[RSDT]' "/proc/$process/status"; do :; done
     done
-    if [[ ! -e $notes/keep ]]; then rm --recursive --force "$notes"; fi
+    if [[ ! -e $notes/keep ]]; then rm --recursive --force --one-file-system "$notes"; fi
 }
 trap clean EXIT
 trap 'exit 129' HUP

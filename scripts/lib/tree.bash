@@ -13,8 +13,9 @@ create_tree() { # release, tree, options of debootstrap...
     # shellcheck disable=SC2016 # apt expands it
     mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' |
         grep --max-count=1 '/debian/\?$') || true
-    debootstrap --variant=minbase "${@:3}" "$1" "$2" ${mirror:+"$mirror"} >"$2.log" ||
-        { tail "$2.log" && return 1; }
+    # If debootstrap is killed, its mounts end with their namespace.
+    unshare --mount debootstrap --variant=minbase "${@:3}" "$1" "$2" ${mirror:+"$mirror"} \
+        >"$2.log" || { tail "$2.log" && return 1; }
     apt-config dump | sed --quiet --regexp-extended '/^Acquire::(https?::|Check-)/Ip' \
         >"$2/etc/apt/apt.conf.d/downloads"
 }
