@@ -39,6 +39,8 @@ const FIRST_HIDDEN_TABLE: u8 = 16;
 /// The first bytes of the keys that vary in that table: for etcd, ended lock requests, feeds, the
 /// audit trail and shared objects.
 const VARYING_KINDS: &[u8] = b"EeFao";
+/// What etcd's compacted revision takes. A background sweep removes it before or after the backup.
+const COMPACTED_REVISION_BYTES: usize = 82;
 
 #[test]
 fn files_are_written_as_the_last_release_wrote_them() {
@@ -222,8 +224,9 @@ fn describe(table: u8, item: &[u8], elements: Vec<u8>) -> String {
     let (content, deadline) =
         item[..item.len() - 2].split_at(item.len() - 2 - usize::from(flags >> 7) * 8);
     let (value, key) = content.split_at(content.len() - usize::from(key_length));
-    let lengths =
-        format!("flags {flags:#x}, lengths {key_length} {} {}", value.len(), elements.len());
+    let is_swept = key == b"ETCD" && !contains(&elements, b"compacted");
+    let length = elements.len() + if is_swept { COMPACTED_REVISION_BYTES } else { 0 };
+    let lengths = format!("flags {flags:#x}, lengths {key_length} {} {length}", value.len());
     let (name, is_varying) = if table >= FIRST_HIDDEN_TABLE {
         let is_varying = table > FIRST_HIDDEN_TABLE || VARYING_KINDS.contains(&key[0]);
         (format!("kind {}", key[..1].escape_ascii()), is_varying)
