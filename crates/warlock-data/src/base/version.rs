@@ -227,6 +227,9 @@ features! {
     /// An etcd lease records its address also without a login, and `ETCD.LEASE_RO LOCKS` takes
     /// `WITHOWNERS`.
     EtcdOwners since 6,
+    /// Queues whose clients change the same keys are served in the order in which they were filled.
+    /// Before, each is served when the node of its client answers.
+    OrderedOffers since 6,
 }
 
 #[cfg(test)]

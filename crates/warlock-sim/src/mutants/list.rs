@@ -501,6 +501,12 @@ pub const MUTANTS: &[Mutant] = &[
     stored("blocking", "OldAnswerCounts", "a sign of life counts for later elements", OFFERS),
     stored("blocking", "OfferedElementSeen", "a command does not wait for an offer", POSTPONED),
     stored("blocking", "PostponedOvertaken", "a command passes a postponed one", POSTPONED),
+    stored(
+        "blocking",
+        "QueuesOutOfOrder",
+        "a queue passes an earlier offer at its keys",
+        POSTPONED,
+    ),
     simulated("blocking", "OfferTimesOut", "a client times out while it has an offer"),
     simulated("blocking", "ServedStaysParked", "a served client stays in the queue"),
     simulated("blocking", "LastComeFirstServed", "the newest blocked client is served first"),

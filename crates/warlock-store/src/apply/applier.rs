@@ -160,6 +160,8 @@ impl Applier {
         self.executor.meter.is_on = self.keyspace.shared.has(Feature::Postponement);
         self.executor.scripts.begin_batch(self.keyspace.shared.version());
         self.executor.pipeline.begin_batch(&self.keyspace);
+        // The order of offers depends on this index, which a snapshot does not contain.
+        self.keyspace.state.clients.find_unsettled(self.keyspace.shared.hasher());
         queues::serve_expiring(&mut self.keyspace, &mut self.executor, last);
         self.expire(EXPIRED_PER_BATCH);
         feeds::trim(&mut self.keyspace);

@@ -123,8 +123,8 @@ const CAPPED_LIST: Queue = Queue {
     ..LISTS
 };
 
-/// No step fills two keys of one waiter, where Redis 7.2 and later differ from 7.0 and Warlock: see
-/// `BLPOP` in `docs/reference/compatibility.md`.
+/// No step fills two keys of one waiter, where Redis lets it pass an earlier one: see `BLPOP` in
+/// `docs/reference/compatibility.md`.
 const LISTS: Queue = Queue {
     setup: "",
     waits: &[

@@ -148,18 +148,20 @@ pub fn revisit_if_late(Keyspace { shared, state }: &mut Keyspace, since_us: u64)
     }
 }
 
-/// Replaces the offers of a subject.
-pub(super) fn put_offers(scope: &mut Scope<'_>, subject: Subject, offers: ByGroup) {
+/// Replaces the offers of a subject. Returns whether it had other ones.
+pub(super) fn put_offers(scope: &mut Scope<'_>, subject: Subject, offers: ByGroup) -> bool {
     const SMALL: &str = "the limits of a blocked command keep an offer small";
     let old = scope.state_mut().clients.offers.take(&subject);
     let ended = old.keys().filter(|group| !offers.contains_key(*group)).map(|group| (group, None));
     let changed = offers.iter().filter(|(group, offer)| old.get(*group) != Some(*offer));
     for (group, offer) in ended.chain(changed.map(|(group, offer)| (group, Some(offer)))) {
         let name = wincode::serialize(&(subject.clone(), group.clone())).expect(SMALL);
-        let value = offer.map(|offer| wincode::serialize(offer).expect(SMALL));
+        let value = offer.map(|offer| offer.encode());
         put_record(scope, &[vec![OFFER], name].concat(), value.as_deref());
     }
+    let had_others = !old.is_empty() && old != offers;
     let (hasher, clients) = (scope.hasher, &mut scope.state_mut().clients);
     clients.unsettled.set(&subject, &offers, &clients.blocked, hasher);
     clients.offers.extend(subject, offers);
+    had_others
 }

@@ -3,8 +3,9 @@
 //! Each key has a queue in log order. After a step has changed the key, the queued commands are
 //! executed again in turn while there is data. Clients are thus served first come, first served. A
 //! client whose node has yet to answer [an offer](super::offers) holds up those behind it, until
-//! that node is [late](overtaking).
+//! that node is [late](overtaking). It also holds up the [later queues](order) at the same keys.
 
+mod order;
 mod overtaking;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,12 +98,21 @@ pub fn serve(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, living: 
     while let Some(client) = keyspace.state.clients.blocked.next_called() {
         serve_called(keyspace, living, client);
     }
-    while let Some((db, key)) = keyspace.state.clients.blocked.next_ready() {
+    while serve_ready(keyspace, dispatcher, living) {
+        order::revisit_followers(&mut keyspace.state.clients);
+    }
+}
+
+/// Serves the queues of the keys that have changed. Returns whether that has changed an offer.
+fn serve_ready(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, living: Living) -> bool {
+    let (mut ready, mut has_changed) = (order::ReadyKeys::new(keyspace), false);
+    while let Some((db, key)) = ready.pop(&mut keyspace.state.clients.blocked) {
         let key = keyspace.shared.hasher().key(&key);
         for wanted in [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery] {
-            Queues { keyspace, dispatcher, living }.serve_queue(db, key, wanted);
+            has_changed |= Queues { keyspace, dispatcher, living }.serve_queue(db, key, wanted);
         }
     }
+    has_changed
 }
 
 /// Hands over what is on offer at keys that are due, without an answer. The clients were there
@@ -111,15 +121,19 @@ pub fn serve_expiring(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher,
     if keyspace.state.clients.offers.is_empty() || !keyspace.shared.has(Feature::ExpiringOffers) {
         return;
     }
+    let mut has_changed = false;
     for subject in Vec::from_iter(keyspace.state.clients.offers.subjects().cloned()) {
         let Subject::Queue { db, key, wanted } = subject else { continue };
         let key = keyspace.shared.hasher().key(&key);
         if keyspace.scope(db.into()).editor().is_due(key) {
             let now = mem::replace(&mut keyspace.state.clock, last);
             let mut queues = Queues { keyspace, dispatcher, living: Living::Irrelevant };
-            queues.serve_queue(db.into(), key, wanted);
+            has_changed |= queues.serve_queue(db.into(), key, wanted);
             keyspace.state.clock = now;
         }
+    }
+    if has_changed {
+        order::revisit_followers(&mut keyspace.state.clients);
     }
 }
 
@@ -131,7 +145,13 @@ struct Queues<'a, D> {
 }
 
 impl<D: Dispatcher> Queues<'_, D> {
-    fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) {
+    /// Returns whether an earlier offer at `key` has changed or ended.
+    fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
+        let position = self.position(db, key, wanted);
+        if position.is_held {
+            // The step is no sign of life for what is taken after it.
+            self.living = Living::Nobody;
+        }
         let mut queued = QueueEntry::front(db, key.hash, wanted);
         let mut groups_served = BTreeSet::new();
         let stored = self.offers_at(db, key, wanted).into_iter().flatten();
@@ -149,15 +169,16 @@ impl<D: Dispatcher> Queues<'_, D> {
                 continue;
             }
             // What is given to a client that may be gone may be lost.
-            let mut is_held = self.keyspace.state.clients.is_in_doubt(client.node)
-                && self.living != Living::Irrelevant;
+            let is_in_doubt = self.keyspace.state.clients.is_in_doubt(client.node);
+            let mut is_held =
+                position.is_held || (is_in_doubt && self.living != Living::Irrelevant);
             if !has_nothing_new(self.keyspace, &waiter, key) {
                 let offer = self.offer(client, &waiter, key, earlier.remove(&waiter.group));
                 is_held |= offer.is_some_and(|it| !offers::is_answered(&self.keyspace.state, it));
-                if !is_held
-                    && self.retry(client, &waiter, self.preferred(client, &waiter, key))
-                        == Retried::Replied
-                {
+                let turn =
+                    (!is_held).then(|| self.preferred(client, &waiter, key, offer)).flatten();
+                is_held = turn.is_none();
+                if turn.is_some_and(|turn| self.retry(client, &waiter, turn) == Retried::Replied) {
                     let rest = offer.filter(|_| self.can_count(wanted));
                     earlier
                         .extend(rest.map(|offer| (waiter.group.clone(), Earlier::Accepted(offer))));
@@ -167,7 +188,7 @@ impl<D: Dispatcher> Queues<'_, D> {
                     && let Some(offer) = self.overtake(&waiter, queued, key, offer)
                 {
                     self.ask_ahead((queued, client), offer);
-                    open.insert(waiter.group.clone(), offer);
+                    open.insert(waiter.group.clone(), offer.ranked(position.rank));
                 }
             }
             match wanted {
@@ -180,10 +201,11 @@ impl<D: Dispatcher> Queues<'_, D> {
                 | Wanted::Sweep { .. } => {}
             }
         }
-        if had_offers || !open.is_empty() {
-            let subject = Subject::queue(db, key.bytes, wanted);
-            offers::put_offers(&mut self.keyspace.scope(CLIENTS), subject, open);
+        if !had_offers && open.is_empty() {
+            return false;
         }
+        let subject = Subject::queue(db, key.bytes, wanted);
+        offers::put_offers(&mut self.keyspace.scope(CLIENTS), subject, open)
     }
 
     fn offers_at(&self, db: usize, key: Key<'_>, wanted: Wanted) -> Option<&ByGroup> {
@@ -253,8 +275,16 @@ impl<D: Dispatcher> Queues<'_, D> {
     }
 
     /// The key at which to serve a client whose turn it is at `key`. One step may have filled
-    /// several of its keys, and it has listed them by priority.
-    fn preferred<'k>(&self, client: Client, waiter: &'k Waiter, key: Key<'k>) -> Turn<'k> {
+    /// several of its keys, and it has listed them by priority. `None` if it keeps its `offer`
+    /// until its node has answered for a better key too.
+    fn preferred<'k>(
+        &self,
+        client: Client,
+        waiter: &'k Waiter,
+        key: Key<'k>,
+        offer: Option<Offer>,
+    ) -> Option<Turn<'k>> {
+        let can_wait = offer.is_some() && self.keyspace.shared.has(Feature::OrderedOffers);
         let Waiter { db, wanted, place, .. } = *waiter;
         let may_take = |other: Key<'_>| {
             let earlier =
@@ -267,12 +297,12 @@ impl<D: Dispatcher> Queues<'_, D> {
             let first = self.keyspace.state.clients.blocked.behind(front);
             first.is_some_and(|(queued, _)| queued.place == place)
                 && self.may_have(db.into(), *other, wanted)
-                && may_take(*other)
+                && (can_wait || may_take(*other))
         };
         let has_choice = wanted < Wanted::Entry && self.living != Living::Irrelevant;
         let before = waiter.keys.iter().take_while(|it| has_choice && *it != key.bytes);
         let better = before.map(|other| self.keyspace.shared.hasher().key(other)).find(is_its_turn);
-        Turn::first_at(better.unwrap_or(key).bytes)
+        better.is_none_or(may_take).then(|| Turn::first_at(better.unwrap_or(key).bytes))
     }
 
     /// Whether a key is of the type that has what is wanted.

@@ -331,7 +331,7 @@ impl BlockedClients {
         found
     }
 
-    pub(super) fn link(&self, client: Client) -> Option<&Link> {
+    pub(crate) fn link(&self, client: Client) -> Option<&Link> {
         self.links.get(&client)
     }
 

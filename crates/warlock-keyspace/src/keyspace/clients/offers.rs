@@ -1,6 +1,6 @@
 //! The index of offers: elements and locks that blocked clients get once their node has answered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use wincode::{SchemaRead, SchemaWrite};
 
@@ -39,11 +39,31 @@ pub struct Offer {
     pub(crate) older_slot: u64,
     /// When the last of all arrived.
     pub(crate) newest_slot: u64,
+    /// It is served after the offers of lower ranks that involve one of its keys. The rank is 0 if
+    /// the offer began with no other queue involved.
+    #[wincode(skip(default_val = 0))]
+    pub(crate) rank: u64,
 }
 
 impl Offer {
     pub const fn new(node: u16, length: u64, slot: u64) -> Self {
-        Self { node, length, older: length, older_slot: slot, newest_slot: slot }
+        Self { node, length, older: length, older_slot: slot, newest_slot: slot, rank: 0 }
+    }
+
+    pub(crate) const fn ranked(self, rank: u64) -> Self {
+        Self { rank, ..self }
+    }
+
+    /// Its fields. The rank is left out if it is 0, which it always is before feature version 6.
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let mut bytes = wincode::serialize(&self).expect("an offer has only numbers");
+        bytes.extend((self.rank > 0).then(|| self.rank.to_le_bytes()).into_iter().flatten());
+        bytes
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let ranked = || wincode::deserialize_exact(bytes).map(|(it, rank)| Self::ranked(it, rank));
+        wincode::deserialize_exact(bytes).or_else(|_| ranked()).ok()
     }
 
     /// The offer once there are `length` elements at `slot`. The older ones leave first, except
@@ -71,6 +91,8 @@ pub(crate) type ByGroup = BTreeMap<Vec<u8>, Offer>;
 #[derive(Debug, Default)]
 pub struct Offers {
     by_subject: BTreeMap<Subject, ByGroup>,
+    /// The subjects whose offers have a rank above 0.
+    followers: BTreeSet<(u64, Subject)>,
     elements: u64,
 }
 
@@ -79,6 +101,7 @@ impl Offers {
     pub fn extend(&mut self, subject: Subject, offers: ByGroup) {
         if !offers.is_empty() {
             self.elements += offers.values().map(|offer| offer.length).sum::<u64>();
+            self.followers.extend(followers(&subject, &offers));
             self.by_subject.entry(subject).or_default().extend(offers);
         }
     }
@@ -87,14 +110,16 @@ impl Offers {
     pub fn take(&mut self, subject: &Subject) -> ByGroup {
         let offers = self.by_subject.remove(subject).unwrap_or_default();
         self.elements -= offers.values().map(|offer| offer.length).sum::<u64>();
+        for follower in followers(subject, &offers) {
+            self.followers.remove(&follower);
+        }
         offers
     }
 
     /// Enters an item of the hidden database; `None` if no replica writes that.
     pub(super) fn load(&mut self, name: &[u8], offer: &[u8]) -> Option<()> {
         let (subject, group): (Subject, Vec<u8>) = wincode::deserialize_exact(name).ok()?;
-        let offer: Offer = wincode::deserialize_exact(offer).ok()?;
-        self.extend(subject, ByGroup::from([(group, offer)]));
+        self.extend(subject, ByGroup::from([(group, Offer::decode(offer)?)]));
         Some(())
     }
 
@@ -113,6 +138,11 @@ impl Offers {
         self.by_subject.iter().take_while(|(subject, _)| matches!(subject, Subject::Queue { .. }))
     }
 
+    /// The subjects that may wait for other offers, by rank.
+    pub(crate) fn followers(&self) -> impl Iterator<Item = &Subject> {
+        self.followers.iter().map(|(_, subject)| subject)
+    }
+
     pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
         self.by_subject.keys()
     }
@@ -125,4 +155,8 @@ impl Offers {
     pub(super) const fn elements(&self) -> u64 {
         self.elements
     }
+}
+
+fn followers(subject: &Subject, offers: &ByGroup) -> impl Iterator<Item = (u64, Subject)> {
+    offers.values().filter(|offer| offer.rank > 0).map(|offer| (offer.rank, subject.clone()))
 }

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod drawn;
+mod order;
 
 use warlock_store::Directive;
 use warlock_store::limits::{OFFER_WAIT_MS, PRESENCE_LATE_MS, PRESENCE_PATIENCE_MS};

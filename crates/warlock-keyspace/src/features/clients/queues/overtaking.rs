@@ -58,7 +58,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         Some(offer)
     }
 
-    fn is_late(&self, node: u16) -> bool {
+    pub(super) fn is_late(&self, node: u16) -> bool {
         let state = &self.keyspace.state;
         state.clients.is_late(node, state.clock.log_time_us)
     }
