@@ -2,8 +2,11 @@
 
 use warlock_store::{Event, Process};
 
+use warlock_store::entry::EntryId;
+
 use super::*;
 use crate::api::replies::UNKNOWN;
+use crate::api::worker::Postponement;
 use crate::api::worker::{Answer, Bulletin, Events, Replies, Undelivered};
 use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX, SUBSCRIBER_OUTPUT_MAX};
 
@@ -139,6 +142,19 @@ fn a_wait_or_a_subscription_of_unknown_outcome_ends_without_an_error() {
         assert_eq!(desk.replies(), unknown, "only the write before {command} is answered");
         assert!(desk.connection.is_done(&desk.turn) && desk.cancels(), "{command}");
     }
+}
+
+#[test]
+fn a_postponed_wait_ends_when_the_node_is_cut_off() {
+    let mut desk = Desk::new();
+    desk.receive("XREADGROUP GROUP g me BLOCK 0 STREAMS s >\r\n");
+    desk.finish();
+    let begins = Postponement::Begins(EntryId::default());
+    desk.connection.pipeline.on_postponement(begins, b"", &mut desk.turn);
+    desk.asks.clear();
+    desk.take(Answer::Told([Bulletin::Interrupted { reason: "why", parked: Vec::new() }].into()));
+    assert_eq!(desk.replies(), "");
+    assert!(desk.connection.is_done(&desk.turn) && desk.cancels());
 }
 
 #[test]

@@ -40,12 +40,16 @@ impl Pipeline {
         if !is_over(configured) || !is_over(turn.shared.status.lock().request_timeout(configured)) {
             return false;
         }
+        self.give_up_in_flight(turn);
+        self.advance(turn);
+        true
+    }
+
+    fn give_up_in_flight(&mut self, turn: &mut Turn) {
         let reply = format!("-{UNKNOWN}\r\n");
         while let Some(due) = self.in_flight.give_up() {
             self.take_reply(due, reply.as_bytes(), turn);
         }
-        self.advance(turn);
-        true
     }
 
     fn take_reply(&mut self, due: Due, reply: &[u8], turn: &mut Turn) {
@@ -151,6 +155,9 @@ impl Pipeline {
             let text = format!("-UNKNOWN {reason}; the command may or may not take effect\r\n");
             self.break_wait(&text, reason, turn);
             self.with_pushes(|it| it.give_up(reason, turn));
+        } else if self.postponed.len() > 0 && self.subscriptions.may_block() {
+            // No timeout of a proposal ends this wait, because the log already has the command.
+            self.give_up_in_flight(turn);
         }
     }
 
