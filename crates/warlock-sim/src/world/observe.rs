@@ -563,6 +563,11 @@ impl World {
             return;
         }
         let noted = |sim_node: &SimNode| sim_node.clock_record.errors(sim_node.incarnation);
+        // Without a quorum of working disks, the newest run is only in the notes.
+        let runs =
+            voters.clone().filter_map(|it| Some(noted(&self.nodes[Self::index_of(*it)])?.run));
+        let last =
+            runs.filter(|run| run.master <= stopped.run().master).fold(stopped.run(), Run::max);
         let measured = voters.filter_map(|node| {
             let sim_node = &self.nodes[Self::index_of(*node)];
             let errors @ ClockErrors { run, .. } = noted(sim_node)?;
@@ -580,7 +585,7 @@ impl World {
                 let gained = sim_node.clock.wall_offset_max().saturating_sub(it.wall);
                 it.log.saturating_add(gained.max(0))
             };
-            if run >= stopped.run() {
+            if run >= last || !may_count {
                 return Some(measure(errors));
             }
             // For a voter that stopped earlier, the outage began with the last note that it wrote.
