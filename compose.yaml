@@ -10,6 +10,10 @@ x-container: &container
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
+x-settings: &settings
+  # Clients need no login, so publish the ports only on the loopback interface.
+  WARLOCK_SECURITY_PROTECTED: "off"
+
 x-node: &node
   <<: *container
   network_mode: service:warlock
@@ -21,8 +25,6 @@ x-node: &node
     - --data_dir=/var/lib/warlock/data
     # Only all three together found a cluster, so a node with an empty volume cannot.
     - --cluster.initial_members=1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
-    # Clients need no login, so publish the ports only on the loopback interface.
-    - --security.protected=off
   healthcheck:
     test: [CMD, warlock-admin, wait-ready, --timeout=3s]
     interval: 5s
@@ -50,6 +52,7 @@ services:
     <<: *node
     volumes: ["n1:/var/lib/warlock"]
     environment:
+      <<: *settings
       WARLOCK_NODE_ID: "1"
       WARLOCK_CLIENT_LISTEN: 0.0.0.0:7001
       WARLOCK_CLIENT_ADVERTISE: 127.0.0.1:7001
@@ -61,6 +64,7 @@ services:
     <<: *node
     volumes: ["n2:/var/lib/warlock"]
     environment:
+      <<: *settings
       WARLOCK_NODE_ID: "2"
       WARLOCK_CLIENT_LISTEN: 0.0.0.0:7002
       WARLOCK_CLIENT_ADVERTISE: 127.0.0.1:7002
@@ -72,6 +76,7 @@ services:
     <<: *node
     volumes: ["n3:/var/lib/warlock"]
     environment:
+      <<: *settings
       WARLOCK_NODE_ID: "3"
       WARLOCK_CLIENT_LISTEN: 0.0.0.0:7003
       WARLOCK_CLIENT_ADVERTISE: 127.0.0.1:7003
