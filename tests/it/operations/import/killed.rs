@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use warlock_support::needs;
-use warlock_tests::{Cluster, Redis, eventually, operate};
+use warlock_tests::{Cluster, Node, Redis, eventually, operate};
 
 use super::{import, level};
 
@@ -57,7 +57,7 @@ fn replace_takes_over_from_a_killed_import_and_not_from_a_running_one() {
 #[test]
 fn a_backup_of_an_unfinished_import_is_reported_and_displaces_no_other() {
     needs!("redis-server");
-    let cluster = Cluster::start();
+    let mut cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     redis.run("SET session me EX 600");
     let series = redis.directory.join("backups");
@@ -79,4 +79,12 @@ fn a_backup_of_an_unfinished_import_is_reported_and_displaces_no_other() {
     cluster.node(2).connect().ok(&["FLUSHALL"]);
     assert_eq!(back_up(), 0);
     assert_eq!(Vec::from_iter(files().iter().map(|it| verify(it))), [0, 4, 4, 0]);
+
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    for (file, is_reported) in files().iter().zip([false, true]) {
+        fs::remove_dir_all(&cluster.node(1).data).unwrap();
+        let restored = cluster.node(1).run_another(&["restore", file.to_str().unwrap()]);
+        assert_eq!(restored.code, Some(0), "{}", restored.log);
+        assert_eq!(restored.log.contains("An import had not finished"), is_reported);
+    }
 }
