@@ -110,7 +110,7 @@ const DIFFERENT: &[(&str, &str)] = &[
          An element from another node stays in its key until the client's node has confirmed that \
          it is alive. The connection is closed if its node loses contact with the cluster. A key \
          that changes type during the wait is skipped. If one step fills several keys of a \
-         client, the client takes from the key that was filled first, as in Redis 7.0. The same \
+         client, it takes from the first of them at which no earlier client waits. The same \
          applies to all blocking commands.",
     ),
     ("client", CLIENT),
