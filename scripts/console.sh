@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the console in crates/warlock-gateway/console, and tests it in Chromium against real nodes.
-# It needs Node 20 and Chromium, and installs its packages in tests/console/node_modules.
+# It needs Node 26 and Chromium, and installs its packages in tests/console/node_modules.
 #
 #   scripts/console.sh                prettier, eslint, tsc, and the browser tests
 #   scripts/console.sh --lint         without the browser tests

@@ -55,12 +55,8 @@ install_python() {
 }
 
 install_node() {
-    local pins=(ioredis@6.0.0 redis@6.3.1)
-    if (($(node --print 'parseInt(process.versions.node)') < 20)); then
-        pins=(ioredis@5.8.2 redis@5.10.0)
-    fi
-    pins+=(bullmq@6.9.0 connect-redis@9.0.0 express-session@1.19.0 rate-limiter-flexible@11.7.1)
-    pins+=(redlock@4.2.0)
+    local pins=(ioredis@6.2.0 redis@6.4.0 bullmq@6.9.14 connect-redis@11.0.0)
+    pins+=(express-session@1.19.0 rate-limiter-flexible@11.10.0 redlock@4.2.0)
     if cmp --silent <(echo "${pins[*]}") "$place/node_modules/pins"; then return; fi
     echo "libraries: installing those for Node"
     npm install --silent --no-audit --no-fund --ignore-scripts --omit=optional --save-exact \

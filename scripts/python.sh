@@ -8,7 +8,7 @@
 #   scripts/python.sh --install           installs all that the other forms need from the network
 #   scripts/python.sh --record COMMIT     records a release: see docs/internals/releases.md
 #
-# WARLOCKD names the program to test; the default is a debug build. The tests need Node 20, Go and
+# WARLOCKD names the program to test; the default is a debug build. The tests need Node 26, Go and
 # a JDK, because they run the fault scenarios against the clients in those languages too.
 set -o errexit -o nounset -o pipefail
 case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds and checks the web package in crates/warlock-web, and tests it in Node and Chromium against
-# real nodes. It needs Node 20. The tests need root, because their machines are network namespaces.
+# real nodes. It needs Node 26. The tests need root, because their machines are network namespaces.
 #
 #   scripts/web.sh                 prettier, eslint, tsc, and the short form of the tests
 #   scripts/web.sh --test NAME     only the tests in tests/NAME.test.js

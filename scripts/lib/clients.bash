@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # The part of scripts/setup that installs from PyPI and npm.
 
-# Foreign clients: the newest of the last two majors that this Node can run.
 clients="${CARGO_TARGET_DIR:-target}/clients"
 mkdir --parents "$clients"
 if [[ ! -x $clients/python/bin/python ]]; then
@@ -17,9 +16,5 @@ for tool in schemathesis generator; do
     cp "tests/clients/$tool.pins" "$clients/$tool/pins"
 done
 if [[ ! -d $clients/node_modules/redis || ! -d $clients/node_modules/ioredis ]]; then
-    node_clients=(ioredis@6.0.0 redis@6.3.1)
-    if (($(node --print 'parseInt(process.versions.node)') < 20)); then
-        node_clients=(ioredis@5.8.2 redis@5.10.0)
-    fi
-    npm install --silent --no-audit --no-fund --prefix "$clients" "${node_clients[@]}"
+    npm install --silent --no-audit --no-fund --prefix "$clients" ioredis@6.2.0 redis@6.4.0
 fi

@@ -9,7 +9,7 @@ runs:
         rustup component add clippy rustfmt
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
     # scripts/setup uses it for Redis 8 and Valkey.
     - uses: mamba-org/setup-micromamba@v2
       with:

@@ -9,17 +9,17 @@ import { Credentials } from '../dist/client/credentials.js';
 
 const LIST = new URL('../../../tests/clients/credentials.json', import.meta.url);
 
-test('a credentials file means the same to every client', async (t) => {
+test('a credentials file means the same to every client', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'warlock-credentials-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const credentials = join(directory, 'app.credentials');
   for (const { text, login } of JSON.parse(readFileSync(LIST, 'utf8'))) {
     writeFileSync(credentials, text);
-    const read = Credentials.read({ credentials });
+    const read = () => Credentials.read({ credentials });
     if (login === null) {
-      await assert.rejects(read, TypeError, text);
+      assert.throws(read, TypeError, text);
     } else {
-      const { user = null, password } = (await read).current();
+      const { user = null, password } = read().current();
       assert.deepEqual([user, password], login);
     }
   }

@@ -1,6 +1,6 @@
 /** The files of a login, which may be replaced at any time. No message quotes their contents. */
 
-import { builtin, nodeProcess, type Modules, type Pems } from './system.js';
+import { builtin, nodeProcess, type Pems } from './system.js';
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
@@ -29,35 +29,27 @@ export interface Reading {
 export class Credentials {
   #contents: Contents;
 
-  private constructor(
-    private readonly modules: Pick<Modules, 'fs' | 'tls'>,
-    readonly reading: Reading,
-  ) {
+  constructor(readonly reading: Reading) {
     this.#contents = this.#parse(reading.texts);
   }
 
-  static async read(files: LoginFiles): Promise<Credentials | undefined> {
+  static read(files: LoginFiles): Credentials | undefined {
     if (files.credentials === undefined && files.ca === undefined) return undefined;
     if (!nodeProcess) throw new TypeError('a page cannot read the files of credentials and ca');
-    const [fs, path] = [await builtin('fs'), await builtin('path')];
     const paths = each(files, (it, option) => {
-      if (typeof it === 'string' && /^.+$/.test(it)) return path.resolve(it);
+      if (typeof it === 'string' && /^.+$/.test(it)) return builtin('path').resolve(it);
       throw new TypeError(`the option ${option} is the path of a file`);
     });
-    return Credentials.resume({ paths, texts: each(paths, (it) => readText(fs, it)) });
-  }
-
-  static async resume(reading: Reading): Promise<Credentials> {
-    return new Credentials({ fs: await builtin('fs'), tls: await builtin('tls') }, reading);
+    return new Credentials({ paths, texts: each(paths, readText) });
   }
 
   /** What the files hold now, or else their last usable version. */
   current(): Contents {
-    const [{ fs }, { paths, texts: known }] = [this.modules, this.reading];
+    const { paths, texts: known } = this.reading;
     try {
       // A pipe can be read only once.
       const texts = each(paths, (it, option) =>
-        fs.statSync(it).isFile() ? readText(fs, it) : known[option],
+        builtin('fs').statSync(it).isFile() ? readText(it) : known[option],
       );
       if (texts.credentials === known.credentials && texts.ca === known.ca) return this.#contents;
       const contents = this.#parse(texts);
@@ -81,7 +73,7 @@ export class Credentials {
     } else if (!cert !== !key) {
       throw new TypeError('the credentials need both a certificate and its key, or neither');
     }
-    this.modules.tls.createSecureContext({ ca, cert, key });
+    builtin('tls').createSecureContext({ ca, cert, key });
     return { user, password, pems: { ca, cert, key } };
   }
 }
@@ -96,7 +88,8 @@ function each(
   };
 }
 
-function readText(fs: Modules['fs'], path: string): string {
+function readText(path: string): string {
+  const fs = builtin('fs');
   if (fs.statSync(path).size <= FILE_BYTES_MAX) return fs.readFileSync(path, 'utf8');
   throw new RangeError(`${path} has more than 1 MiB, which is too much for credentials`);
 }

@@ -74,7 +74,7 @@ export class Ledgers {
   }
 
   async #open(ttl: number, alone: boolean): Promise<Ledger> {
-    const name = await processName();
+    const name = processName();
     const session = await this.sessions.open({ ttl, name }, true);
     const ledger = new Ledger(this, session, alone, name);
     this.#all.add(ledger);

@@ -36,7 +36,6 @@ export class Sessions {
 
   async open({ ttl = 30_000, name }: SessionOptions, isForLocks = false): Promise<Session> {
     checkTime('ttl', ttl, 1000);
-    await this.standby.prepare();
     this.http.keepsToCluster = true;
     const [body, sent] = [{ ttl: `${ttl}ms`, name }, now()];
     const request = { method: 'POST', path: '/v1/sessions', body, isHarmless: true };

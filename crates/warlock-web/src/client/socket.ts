@@ -3,7 +3,7 @@
 import { onAbort, pause, type Signal } from '../util.js';
 import { closedError, WarlockError, type Problem } from './error.js';
 import type { Http } from './http.js';
-import { pinnedTo } from './system.js';
+import { nodeProcess, pinnedTo } from './system.js';
 
 /** Connections are cheap, so a second node is tried soon. */
 const CONNECT_HEDGE_MS = 100;
@@ -31,12 +31,12 @@ export interface Route<Incoming> {
 
 type Configurable = new (url: string | URL, protocols: unknown, options: object) => WebSocket;
 
-/** Node has no `WebSocket` before version 22, and its own takes neither a CA nor an address. */
+/** Node's own `WebSocket` takes neither a CA nor an address, and cannot drop a dead peer. */
 export async function webSocketClass(
   { credentials }: Http,
   address?: string,
 ): Promise<typeof WebSocket> {
-  if (typeof WebSocket !== 'undefined' && !credentials && !address) return WebSocket;
+  if (!nodeProcess) return WebSocket;
   const name = 'ws';
   const module: unknown = await import(/* @vite-ignore */ /* webpackIgnore: true */ name);
   return class extends (module as { default: Configurable }).default {

@@ -10,17 +10,17 @@ import { builtin } from './system.js';
 /** The program renews after a third of the TTL, and this thread a little later. */
 const OVERDUE_SHARE = 0.4;
 
-const threads = await builtin('worker_threads');
+const threads = builtin('worker_threads');
 const covered = new Map<number, { lease: Lease; ending: AbortController }>();
-let connecting: Promise<Http> | undefined;
+let connected: Http | undefined;
 
-async function connect({ urls, hedgeMs, login, reading }: Order): Promise<Http> {
-  const credentials = reading && (await Credentials.resume(reading));
+function connect({ urls, hedgeMs, login, reading }: Order): Http {
+  const credentials = reading && new Credentials(reading);
   return new Http(new Nodes(urls), login, Infinity, hedgeMs, credentials);
 }
 
 async function cover(order: Order): Promise<void> {
-  const http = await (connecting ??= connect(order));
+  const http = (connected ??= connect(order));
   http.nodes.learn(order.urls);
   [http.cluster, http.keepsToCluster] = [order.cluster, true];
   const known = covered.get(order.lease.session);

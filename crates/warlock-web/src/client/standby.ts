@@ -3,7 +3,7 @@
 import type { Reading } from './credentials.js';
 import type { Http, Login } from './http.js';
 import type { LeaseState, Listing } from './lease.js';
-import { builtin, nodeProcess, type Modules, type Port, type Thread } from './system.js';
+import { builtin, nodeProcess, type Port, type Thread } from './system.js';
 
 /** Not a literal in `new URL`, which bundlers would take for a worker of the page. */
 const PROGRAM = ['.', 'standby-thread.js'].join('/');
@@ -19,21 +19,14 @@ export interface Order {
 }
 
 export class Standby {
-  #threads: Modules['worker_threads'] | undefined;
   #thread: Thread | undefined;
   #listings: Port | undefined;
   #hasFailed = false;
 
   constructor(private readonly http: Http) {}
 
-  /** After this, `cover` takes effect without a turn of the event loop. */
-  async prepare(): Promise<void> {
-    if (!nodeProcess || this.#hasFailed) return;
-    this.#threads ??= await builtin('worker_threads').catch((error) => this.#fail(error));
-  }
-
   cover(lease: LeaseState): void {
-    if (!this.#threads || this.#hasFailed) return;
+    if (!nodeProcess || this.#hasFailed) return;
     const { nodes, cluster, hedgeMs, login, credentials } = this.http;
     const order: Order = {
       lease,
@@ -44,7 +37,7 @@ export class Standby {
       reading: credentials?.reading,
     };
     try {
-      (this.#thread ??= this.#start(this.#threads)).postMessage(order);
+      (this.#thread ??= this.#start()).postMessage(order);
     } catch (error) {
       this.#fail(error);
     }
@@ -52,7 +45,8 @@ export class Standby {
 
   /** The next listing that the thread has made after a renewal. It needs no event loop. */
   takeListing(): Listing | undefined {
-    const received = this.#listings && this.#threads?.receiveMessageOnPort(this.#listings);
+    const received =
+      this.#listings && builtin('worker_threads').receiveMessageOnPort(this.#listings);
     return received?.message as Listing | undefined;
   }
 
@@ -61,7 +55,8 @@ export class Standby {
     this.#thread = undefined;
   }
 
-  #start(threads: Modules['worker_threads']): Thread {
+  #start(): Thread {
+    const threads = builtin('worker_threads');
     const { port1, port2 } = new threads.MessageChannel();
     const options = { execArgv: [], workerData: port2, transferList: [port2] };
     const thread = new threads.Worker(new URL(PROGRAM, import.meta.url), options);
@@ -71,7 +66,7 @@ export class Standby {
     return thread;
   }
 
-  #fail(error: unknown): undefined {
+  #fail(error: unknown): void {
     this.#hasFailed = true;
     nodeProcess?.emitWarning(
       'warlock-web cannot run its thread, so work that blocks the event loop can lose a lock. ' +

@@ -1,4 +1,4 @@
-/** What only Node has. Pages share this code, so no bundler may see the imports. */
+/** What only Node has. Pages share this code. */
 
 import { onAbort, type Signal } from '../util.js';
 
@@ -53,6 +53,7 @@ interface Process {
   pid: number;
   hrtime: { bigint(): bigint };
   emitWarning(text: string): void;
+  getBuiltinModule<Name extends keyof Modules>(name: Name): Modules[Name];
 }
 
 /** The options of Node's TLS, as PEM. */
@@ -88,7 +89,7 @@ const KEPT_MS = 5000;
 /** An owner has at most 256 characters. */
 const HOST_LENGTH_MAX = 128;
 
-const transports = new Map<string, Promise<{ client: Client; agent: object }>>();
+const agents: { http?: object; https?: object } = {};
 
 const found = (globalThis as { process?: Process }).process;
 
@@ -96,28 +97,25 @@ const found = (globalThis as { process?: Process }).process;
 export const nodeProcess =
   found?.versions?.node && typeof document === 'undefined' ? found : undefined;
 
-export function builtin<Name extends keyof Modules>(name: Name): Promise<Modules[Name]> {
-  const specifier = ['node', name].join(':');
-  return import(/* @vite-ignore */ /* webpackIgnore: true */ specifier) as Promise<Modules[Name]>;
+/** Only for Node. Unlike an import, it is not visible to a bundler. */
+export function builtin<Name extends keyof Modules>(name: Name): Modules[Name] {
+  return nodeProcess!.getBuiltinModule(name);
 }
 
-let named: Promise<string> | undefined;
-
 /** How operators find this process, such as `warlock-web:4711@batch-7`. A page has no such name. */
-export function processName(): Promise<string> {
-  const name = async (pid: number) => {
-    const host = (await builtin('os')).hostname().replace(/[^!-~]/g, '');
-    return `warlock-web:${pid}@${host.slice(0, HOST_LENGTH_MAX)}`;
-  };
-  const found = () => nodeProcess && name(nodeProcess.pid).catch(() => undefined);
-  return (named ??= Promise.resolve(found()).then((it) => it ?? 'warlock-web'));
+export function processName(): string {
+  if (!nodeProcess) return 'warlock-web';
+  const host = builtin('os')
+    .hostname()
+    .replace(/[^!-~]/g, '');
+  return `warlock-web:${nodeProcess.pid}@${host.slice(0, HOST_LENGTH_MAX)}`;
 }
 
 /** The addresses of the name in a URL. A browser keeps them to itself. */
 export async function addressesOf(url: string): Promise<string[]> {
   const { hostname } = new URL(url);
   if (!nodeProcess || /^(\[.*|[\d.]+)$/.test(hostname)) return [];
-  const dns = await builtin('dns/promises');
+  const dns = builtin('dns/promises');
   return (await dns.lookup(hostname, { all: true })).map((it) => it.address);
 }
 
@@ -135,7 +133,7 @@ export async function stream(url: string, request: Fetch, route: Route): Promise
     onAbort([request.signal], () => ending.abort());
     return fetch(url, { ...request, signal: ending.signal });
   }
-  const { Readable } = await builtin('stream');
+  const { Readable } = builtin('stream');
   return open(url, request, route, (incoming) => {
     const { statusCode: status, headers } = incoming;
     return new Response(Readable.toWeb(incoming), { status, headers });
@@ -168,7 +166,7 @@ async function open<T>(
   read: (incoming: Incoming) => T | Promise<T>,
 ): Promise<T> {
   const { protocol, host, hostname, port, pathname, search } = new URL(url);
-  const { client, agent } = await transportFor(protocol === 'https:' ? 'https' : 'http');
+  const { client, agent } = transportFor(protocol === 'https:' ? 'https' : 'http');
   return new Promise((resolve, reject) => {
     const outgoing = client.request({
       ...pems,
@@ -190,11 +188,8 @@ async function open<T>(
   });
 }
 
-function transportFor(name: 'http' | 'https'): Promise<{ client: Client; agent: object }> {
-  const withAgent = (client: Client) => ({
-    client,
-    agent: new client.Agent({ keepAlive: true, timeout: KEPT_MS }),
-  });
-  if (!transports.has(name)) transports.set(name, builtin(name).then(withAgent));
-  return transports.get(name)!;
+function transportFor(name: 'http' | 'https'): { client: Client; agent: object } {
+  const client = builtin(name);
+  const agent = (agents[name] ??= new client.Agent({ keepAlive: true, timeout: KEPT_MS }));
+  return { client, agent };
 }

@@ -107,7 +107,7 @@ export class Warlock {
     if (timeout !== Infinity) checkTime('timeout', timeout, 1);
     checkTime('hedge', hedge, 1);
     const own = typeof location === 'undefined' ? [] : [location.origin];
-    const credentials = await Credentials.read(options);
+    const credentials = Credentials.read(options);
     const needsTls = credentials?.current().pems !== undefined;
     const nodes = new Nodes(typeof urls === 'string' ? urls.split(',') : (urls ?? own), needsTls);
     // Whose a token is would be unknown offline.
