@@ -39,7 +39,7 @@ services:
     build:
       context: .
       dockerfile: config/Dockerfile
-      args: { BUILDER: "rust:1.95-bookworm" }
+      args: { BUILDER: "rust:1.100-bookworm" }
     entrypoint: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
     healthcheck:
       test: [CMD, "true"]

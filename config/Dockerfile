@@ -1,7 +1,7 @@
 # From a package, as for a release:
 #   scripts/package && docker build --file config/Dockerfile --tag warlock:0.6.0 target/debian
 # From source, as compose.yaml does:
-#   docker build --file config/Dockerfile --build-arg BUILDER=rust:1.95-bookworm --tag warlock .
+#   docker build --file config/Dockerfile --build-arg BUILDER=rust:1.100-bookworm --tag warlock .
 #
 # Both ways share the first stage, because Docker without BuildKit also runs stages that are unused.
 ARG BUILDER=debian:bookworm-slim
@@ -10,7 +10,7 @@ ARG PROFILE=release
 WORKDIR /context
 COPY . .
 RUN if [ ! -f Cargo.toml ]; then exit; fi; \
-    command -v cargo || { echo "pass --build-arg BUILDER=rust:1.95-bookworm" >&2; exit 1; }; \
+    command -v cargo || { echo "pass --build-arg BUILDER=rust:1.100-bookworm" >&2; exit 1; }; \
     cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-server \
     && cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-admin \
     && scripts/package --no-archive --programs target/bin \

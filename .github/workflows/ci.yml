@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests make networks and mounts, and leave orphans that somebody must reap.
       options: --privileged --init
     steps:

@@ -18,10 +18,10 @@ readonly OPTIMISED_PROGRAMS=$TARGET/deep/debug
 # Runs cargo with tests/optimised.toml. The first run copies the libraries of the unoptimised build,
 # and cargo finds all macros, jemalloc and most others fresh.
 optimised_cargo() { # a command of cargo with its options...
-    if [[ ! -d $OPTIMISED_PROGRAMS && -d $TARGET/debug/deps ]]; then
+    if [[ ! -d $OPTIMISED_PROGRAMS && -d $TARGET/debug/build ]]; then
         mkdir --parents "$OPTIMISED_PROGRAMS"
         flock "$TARGET/debug/.cargo-lock" tar --create --format=posix --directory="$TARGET/debug" \
-            --exclude={,lib}'warlock*' .fingerprint build deps |
+            --exclude='warlock*' build |
             tar --extract --directory="$OPTIMISED_PROGRAMS"
     fi
     test_cargo "$@" --config=tests/optimised.toml --target-dir="$TARGET/deep"

@@ -42,7 +42,7 @@ build() { # debug or deep, a command of cargo with its options...
     cargo fetch --locked --target="$(rustc --print host-tuple)" </dev/null || return
     $cargo "${@:2}" --locked --message-format=json-render-diagnostics >"$report" </dev/null ||
         return
-    awk -F '"' '/"executable":"[^"]*\/deps\// {
+    awk -F '"' '/"profile":\{[^}]*"test":true.*"executable":"/ {
         for (i = 1; i < NF; i++) if ($(i + 1) == ":") field[$i] = $(i + 2)
         package = field["package_id"]
         sub(/[#@][0-9][^#@]*$/, "", package)

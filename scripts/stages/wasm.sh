@@ -5,7 +5,8 @@
 #   scripts/stages/wasm.sh --clippy   lints its crate, which needs no WebAssembly target
 #
 # If the compiler lacks the target, rustup adds it. If that fails, micromamba installs a second
-# compiler in target/wasm-toolchain.
+# compiler in target/wasm-toolchain. That one is older, so the crates of the module must compile
+# with Rust 1.96.
 set -o errexit -o nounset -o pipefail
 case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -37,6 +38,7 @@ if ! has_target && [[ ! -x $second/bin/rustc ]]; then
 fi
 if ! has_target && [[ -x $second/bin/rustc ]]; then
     export RUSTC=$second/bin/rustc
+    options+=(--ignore-rust-version)
     # That compiler would look for the C compiler of conda.
     host=$("$RUSTC" --version --verbose | sed --quiet 's/^host: //p' | tr a-z- A-Z_)
     export "CARGO_TARGET_${host}_LINKER=cc"

@@ -1,5 +1,4 @@
 //! The etcd API. `ETCD_SERVER` names the real etcd that it is compared with.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 mod capacity;
 pub(crate) mod client;

@@ -5,7 +5,6 @@
 //! state that the store lists.
 //!
 //! `WARLOCK_SEED` sets the first seed, and `WARLOCK_LIFECYCLE_RUNS` how many seeds are run.
-#![expect(clippy::print_stdout, reason = "a failed test shows its seed and its steps")]
 
 mod bystanders;
 mod connection;

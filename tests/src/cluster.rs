@@ -376,10 +376,7 @@ impl Cluster {
         for node in &self.nodes {
             let _ = write!(report, "\n--- n{} at {}\n{}\n", node.id, node.client, node.log_tail());
         }
-        #[expect(clippy::print_stderr, reason = "a failed test says what its nodes said")]
-        {
-            eprintln!("{report}");
-        }
+        eprintln!("{report}");
     }
 }
 
@@ -389,10 +386,7 @@ impl Drop for Cluster {
         if thread::panicking() {
             self.report();
             let directory = self.directory.take().map(TempDir::keep);
-            #[expect(clippy::print_stderr, reason = "a failed test says where everything is")]
-            {
-                eprintln!("everything of this cluster is kept in {directory:?}");
-            }
+            eprintln!("everything of this cluster is kept in {directory:?}");
         }
         drop(mem::take(&mut self.nodes));
     }

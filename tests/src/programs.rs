@@ -5,6 +5,8 @@ use std::process::Command;
 use std::sync::{Once, OnceLock};
 use std::{env, fs};
 
+pub(crate) use warlock_support::target;
+
 /// Names the file in which a test script has saved the messages of its build. Tests then build
 /// nothing, and so never wait for the lock that another cargo holds.
 const BUILD_REPORT: &str = "WARLOCK_TEST_BUILD";
@@ -78,17 +80,7 @@ pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the project")
 }
 
-/// The directory of the profile that this test was built with, such as `target/debug`.
-pub(crate) fn target() -> PathBuf {
-    let program = env::current_exe().expect("the path of this program is known");
-    let directory = program.parent().expect("a program is in a directory");
-    if directory.ends_with("deps") {
-        return directory.parent().expect("tests are in target/PROFILE/deps").to_owned();
-    }
-    directory.to_owned()
-}
-
-/// The name of that profile.
+/// The name of the profile that this test was built with.
 pub(crate) fn profile() -> String {
     let directory = target().file_name().expect("target/PROFILE").to_string_lossy().into_owned();
     if directory == "debug" { "test".to_owned() } else { directory }

@@ -23,7 +23,6 @@ use std::process::ExitCode;
 use crate::output::Output;
 
 /// Runs the command line of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os());
     let mut arguments = match cli::parse(&words) {

@@ -139,7 +139,7 @@ impl Reservation {
         }
         let more = bytes - self.bytes;
         let grown = |all: usize| Some(all + more).filter(|it| *it <= limit);
-        while reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
+        while reserved.try_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
             if !reclaim.get().is_some_and(|reclaim| reclaim()) {
                 return Err(Shortage::Temporary(limit));
             }

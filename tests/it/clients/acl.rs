@@ -2,7 +2,6 @@
 //!
 //! Each rule is set on one node and shown on the next, without a pause.
 //! `WARLOCK_COMPARED` sets the number of `ACL SETUSER` calls, and `WARLOCK_SEED` their seed.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
 

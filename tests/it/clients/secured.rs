@@ -1,5 +1,4 @@
 //! Real clients over TLS and with a user, against a cluster that requires both.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
 use std::path::PathBuf;

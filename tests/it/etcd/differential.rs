@@ -2,7 +2,6 @@
 //! events. `docs/reference/etcd.md` lists each difference that is allowed for.
 //!
 //! `WARLOCK_SEED` sets the first seed, and `WARLOCK_DIFFERENTIAL_RUNS` how many seeds are run.
-#![expect(clippy::print_stdout, reason = "a failed test shows its seed and the differences")]
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! Encrypted peer links, and the replacement of the cluster's secret (A11).
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
 use std::time::Duration;

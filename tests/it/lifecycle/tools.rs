@@ -4,7 +4,6 @@
 //!
 //! `WARLOCK_SEED` sets the first seed, and `WARLOCK_TOOLS_RUNS` how many seeds are run. The seed
 //! also chooses the back end.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -79,7 +79,6 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     response.assert_status(401);
 }
 
-#[expect(clippy::print_stderr, reason = "the pause is a figure, which tests do not assert")]
 fn await_service(after: &str, check: &str) {
     let began = Instant::now();
     eventually(&format!("service after {after}"), || {

@@ -230,7 +230,6 @@ impl Machines {
 }
 
 impl Drop for Machines {
-    #[expect(clippy::print_stderr, reason = "the logs explain a failure")]
     fn drop(&mut self) {
         if thread::panicking() {
             for (number, (node, _)) in &self.nodes {

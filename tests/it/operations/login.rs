@@ -1,5 +1,4 @@
 //! `warlock-admin` against a cluster that requires TLS and a login.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
 use std::process::Command;

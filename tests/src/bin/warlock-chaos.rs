@@ -74,7 +74,6 @@ fn main() -> ExitCode {
     }
 }
 
-#[expect(clippy::print_stdout, reason = "this program reports to people")]
 fn end(code: u8, text: &str) -> ExitCode {
     println!("{text}");
     ExitCode::from(code)

@@ -18,7 +18,6 @@ usage: warlock-releases ACTION COMMIT
   record-layout       write the files that releases::layout compares to data/
   record-crash        write three directories of a cluster killed under load to data/; needs root";
 
-#[expect(clippy::print_stdout, clippy::print_stderr, reason = "this program reports to people")]
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {

@@ -1,6 +1,5 @@
 //! Gets the sources of a release from git, and builds its programs.
 
-use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File};
 use std::path::Path;
@@ -12,9 +11,6 @@ use tempfile::TempDir;
 
 use crate::Programs;
 use crate::programs::{cargo, profile, root, target};
-
-/// File names on one command line.
-const ARGUMENTS_MAX: usize = 1000;
 
 /// The programs of a commit. They are built once and kept in `target/releases/COMMIT/`.
 pub(super) fn programs(commit: &str) -> Programs {
@@ -93,26 +89,14 @@ fn copy_dependencies(into: &Path) {
     let compiled = target();
     let Ok(lock) = File::open(compiled.join(".cargo-lock")) else { return };
     retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive)).expect("a file can be locked");
-    let units = file_names(&compiled.join(".fingerprint"));
-    let third_party = units.iter().filter(|unit| !unit.starts_with("warlock"));
-    let hashes: BTreeSet<&str> = third_party.filter_map(|unit| unit_hash(unit)).collect();
-    for folder in [".fingerprint", "build", "deps"] {
-        let mut names = file_names(&compiled.join(folder));
-        names.retain(|name| unit_hash(name).is_some_and(|hash| hashes.contains(hash)));
-        fs::create_dir_all(into.join(folder)).expect("a directory can be made");
-        for names in names.chunks(ARGUMENTS_MAX) {
-            // Cargo compares modification times, which `--archive` keeps.
-            let mut copy = Command::new("cp");
-            copy.current_dir(compiled.join(folder)).args(["--archive", "--reflink=auto"]);
-            let status = copy.args(names).arg(into.join(folder)).status();
-            assert!(status.is_ok_and(|it| it.success()), "cannot copy to {}", into.display());
-        }
-    }
-}
-
-/// The hash in a name such as `libserde-0123456789abcdef.rlib`.
-fn unit_hash(name: &str) -> Option<&str> {
-    name.rsplit_once('-')?.1.split('.').next()
+    let (compiled, into) = (compiled.join("build"), into.join("build"));
+    let mut packages = file_names(&compiled);
+    packages.retain(|name| !name.starts_with("warlock"));
+    fs::create_dir_all(&into).expect("a directory can be made");
+    // Cargo compares modification times, which `--archive` keeps.
+    let mut copy = Command::new("cp");
+    copy.current_dir(compiled).args(["--archive", "--reflink=auto"]).args(packages).arg(&into);
+    assert!(copy.status().is_ok_and(|it| it.success()), "cannot copy to {}", into.display());
 }
 
 fn file_names(directory: &Path) -> Vec<String> {

@@ -56,10 +56,7 @@ pub(super) fn record(programs: &Programs, manual: &Manual) -> Vec<String> {
             if is_supported {
                 line.push_str(&format!("\t{rendered}"));
             } else {
-                #[expect(clippy::print_stderr, reason = "whoever records reviews these")]
-                {
-                    eprintln!("left out: {line}: {}", text(&reply));
-                }
+                eprintln!("left out: {line}: {}", text(&reply));
             }
             is_supported
         });

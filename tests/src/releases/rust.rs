@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use super::records;
 use crate::machine::run_ok;
-use crate::programs::{build_report, cargo, target};
+use crate::programs::{build_report, cargo};
 
 /// The client, and the crate that defines some of the types that it exports.
 const CRATES: [&str; 2] = ["warlock_client", "warlock_resp"];
@@ -69,8 +69,7 @@ fn compile(items: &[(&str, &str)], externs: &[String]) -> BTreeMap<usize, String
         .expect("a file can be written");
     let output = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
         .args(["--edition=2024", "--crate-type=lib", "--emit=metadata", "--cap-lints=allow"])
-        .args(["--error-format=short", "-L"])
-        .arg(target().join("deps"))
+        .arg("--error-format=short")
         .args(externs)
         .arg("--out-dir")
         .args([directory.path(), &directory.path().join("uses.rs")])
@@ -95,12 +94,17 @@ fn compile(items: &[(&str, &str)], externs: &[String]) -> BTreeMap<usize, String
 fn externs() -> Vec<String> {
     let report = build_report();
     let messages = serde_json::Deserializer::from_slice(&report).into_iter::<Json>();
-    let artifact = |message: Json| {
-        let name = message["target"]["name"].as_str()?;
-        let file = message["filenames"][0].as_str()?;
-        let is_wanted = CRATES.contains(&name) || LIBRARIES.contains(&name);
-        (is_wanted && message["profile"]["test"] == false)
-            .then(|| format!("--extern={name}={file}"))
-    };
-    messages.map_while(Result::ok).filter_map(artifact).collect()
+    let mut arguments = Vec::new();
+    for message in messages.map_while(Result::ok).filter(|it| it["executable"].is_null()) {
+        let name = message["target"]["name"].as_str().unwrap_or_default();
+        for file in message["filenames"].as_array().into_iter().flatten().filter_map(Json::as_str) {
+            // Cargo gives each crate a directory of its own.
+            let directory = Path::new(file).parent().expect("a file is in a directory");
+            arguments.push(format!("-Ldependency={}", directory.display()));
+            if CRATES.contains(&name) || LIBRARIES.contains(&name) {
+                arguments.push(format!("--extern={name}={file}"));
+            }
+        }
+    }
+    arguments
 }

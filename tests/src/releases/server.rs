@@ -334,10 +334,7 @@ fn add_calls(
             if code == 0 && said.contains("node-unreachable") { Err(said) } else { Ok(output) }
         });
         if output.status.code() != Some(code) {
-            #[expect(clippy::print_stderr, reason = "it explains a name that is missing")]
-            {
-                eprintln!("left out: warlock-admin {arguments}: not {code}: {output:?}");
-            }
+            eprintln!("left out: warlock-admin {arguments}: not {code}: {output:?}");
             continue;
         }
         let call = format!("warlock-admin {arguments}{situation}");

@@ -6,6 +6,7 @@
 mod error;
 mod isolation;
 mod need;
+mod target;
 
 pub mod client;
 pub mod dev;
@@ -23,3 +24,4 @@ pub use error::{Context, Error, Result};
 pub use isolation::in_own_process;
 pub use need::Need::Root;
 pub use need::{Need, can_run};
+pub use target::target;

@@ -33,9 +33,7 @@ pub fn oracle() -> PathBuf {
         let program = command.split(" --").next().unwrap_or_default();
         return on_path(program).next().unwrap_or_else(|| program.into());
     }
-    // A test program is in `target/PROFILE/deps`.
-    let own = env::current_exe().unwrap_or_default();
-    let installed = own.ancestors().nth(3).unwrap_or(&own).join("servers/redis7/bin/redis-server");
+    let installed = crate::target().with_file_name("servers/redis7/bin/redis-server");
     if installed.exists() {
         return installed;
     }

@@ -7,10 +7,7 @@ use std::ops::Range;
 #[must_use]
 pub fn seed(usual: u64) -> u64 {
     let seed = number("WARLOCK_SEED", usual);
-    #[expect(clippy::print_stdout, reason = "the test harness shows it only after a failure")]
-    {
-        println!("WARLOCK_SEED={seed} repeats this test");
-    }
+    println!("WARLOCK_SEED={seed} repeats this test");
     seed
 }
 

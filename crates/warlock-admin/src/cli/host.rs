@@ -86,7 +86,7 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
 
 /// The help of a subcommand lists the common flags after its own.
 fn grammar(words: &[OsString]) -> Command {
-    let heading = |arg: Arg| Some("Common options").filter(|_| arg.is_global_set());
+    let heading = |arg: Arg| arg.is_global_set().then_some("Common options");
     let command = Arguments::command().mut_args(|arg| arg.clone().help_heading(heading(arg)));
     overview::lay_out(with_underscores(command), words)
 }

@@ -134,7 +134,8 @@ pub(super) fn items(value: &Value) -> &[Value] {
 
 /// The value of `name` in a reply of names and values.
 pub(super) fn named<'a>(reply: &'a Value, name: &str) -> &'a [u8] {
-    let pair = items(reply).chunks_exact(2).find(|pair| bytes(&pair[0]) == name.as_bytes());
+    let pair =
+        items(reply).as_chunks::<2>().0.iter().find(|pair| bytes(&pair[0]) == name.as_bytes());
     pair.map(|pair| bytes(&pair[1])).unwrap_or_default()
 }
 

@@ -51,7 +51,6 @@ impl<E: Display> From<E> for Failure {
 }
 
 /// Runs `warlockd` with the arguments of this process. `--version` prints `version`.
-#[must_use]
 pub fn main(version: &'static str, allocator: &'static dyn Allocator) -> ExitCode {
     heap::install(allocator);
     program::restore_name();

@@ -47,7 +47,7 @@ pub struct Arrival {
 impl Arrival {
     /// The log time, if the node knew it.
     pub fn known_us(self) -> Option<u64> {
-        Some(self.log_time_us).filter(|_| !self.is_guess)
+        (!self.is_guess).then_some(self.log_time_us)
     }
 }
 

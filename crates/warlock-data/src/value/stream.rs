@@ -305,7 +305,7 @@ impl Stream<'_> {
         match () {
             () if head.added == 0 => Some(0),
             () if self.len() == 0 && id <= head.last => Some(head.added),
-            () if id >= head.last => Some(head.added).filter(|_| id == head.last),
+            () if id >= head.last => (id == head.last).then_some(head.added),
             () if head.deleted != Id::MIN && head.deleted >= first => None,
             () if id < first => Some(head.added - self.len()),
             () if id == first => Some(head.added - self.len() + 1),

@@ -184,7 +184,7 @@ impl Search {
 /// The glob of all keys with a prefix.
 fn pattern(prefix: &[u8]) -> Vec<u8> {
     let escaped = |byte: &u8| br"*?[]\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
-    prefix.iter().flat_map(escaped).chain([b'*']).collect()
+    prefix.iter().flat_map(escaped).chain(*b"*").collect()
 }
 
 fn parse_cursor(text: &[u8]) -> Option<u64> {

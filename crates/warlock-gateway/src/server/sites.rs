@@ -70,7 +70,7 @@ impl Sites {
             (None, _) if split_origin(text).is_some_and(|(_, it)| site.is_of_former_app(it.0)) => {
                 None
             }
-            (None, visitor) => Some(visitor).filter(|_| is_own || self.is_origin(text)),
+            (None, visitor) => (is_own || self.is_origin(text)).then_some(visitor),
         };
         let allowed = allowed.filter(|_| origins.next().is_none());
         let visitor = allowed.ok_or_else(|| Refusal::ForeignOrigin(text.to_owned()))?;

@@ -43,7 +43,7 @@ pub fn doubt_nodes(keyspace: &mut Keyspace) {
     for Presence { process, has_clients, .. } in
         keyspace.state.clients.presences().collect::<Vec<_>>()
     {
-        let patience_end_us = Some(end_us).filter(|_| !mutant!(NodesNeverDoubted));
+        let patience_end_us = (!mutant!(NodesNeverDoubted)).then_some(end_us);
         let node = keyspace.state.clients.node(process.node).map(|node| {
             let question = node.question.map(|question| Question { end_us, ..question });
             Node { patience_end_us, question, ..node }

@@ -30,10 +30,10 @@ pub fn allow_reset(scope: &mut Scope<'_>, node: &[u8]) -> bool {
     is_free || mutant!(ResetTogether)
 }
 
-pub fn take<'a>(scope: &mut Scope<'_>, names: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
+pub fn take(scope: &mut Scope<'_>, names: impl IntoIterator<Item: AsRef<[u8]>>) -> Option<Vec<u8>> {
     let mut whole = Some(Vec::new());
     for name in names {
-        let key = scope.key(name);
+        let key = scope.key(name.as_ref());
         match (scope.string(key).expect(STRINGS), &mut whole) {
             (Some(part), Some(whole)) => whole.extend_from_slice(&part.bytes()),
             (None, _) => whole = None,

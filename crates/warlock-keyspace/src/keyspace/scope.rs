@@ -319,7 +319,7 @@ impl<'a> Scope<'a> {
         if item.is_feed() && self.judges_feeds && is_denied() {
             return Err(FEED_DENIED.into());
         }
-        let item = Some(item).filter(|_| is_there && !item.is_over(self.moment.log));
+        let item = (is_there && !item.is_over(self.moment.log)).then_some(item);
         self.lookups.note(item.is_some());
         Ok(item.inspect(|_| UseRecord::at(self, shard, key).note_read()))
     }

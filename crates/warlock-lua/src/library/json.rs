@@ -369,7 +369,7 @@ impl Decoder<'_, '_> {
 
 /// What one escape such as `\u00e9` stands for, or two.
 fn character(text: &[u8]) -> Option<char> {
-    let units = text.chunks_exact(UNIT_LENGTH).map_while(|unit| {
+    let units = text.as_chunks::<UNIT_LENGTH>().0.iter().map_while(|unit| {
         let digits = unit.strip_prefix(b"\\u").filter(|it| it.iter().all(u8::is_ascii_hexdigit))?;
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     });

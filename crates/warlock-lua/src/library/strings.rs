@@ -85,7 +85,7 @@ fn search(vm: &mut Vm<'_>, arguments: Arguments, tells_where: bool) -> Result<()
     if tells_where {
         vm.give_all([whole.start + 1, whole.end].map(Value::count))?;
     }
-    let captures = captures(vm, &matcher, Some(whole).filter(|_| !tells_where))?;
+    let captures = captures(vm, &matcher, (!tells_where).then_some(whole))?;
     vm.give_all(captures)
 }
 

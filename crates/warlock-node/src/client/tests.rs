@@ -113,7 +113,7 @@ impl Desk {
                 let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
                 self.applier.apply(head, &request, reply);
                 // The address of a client has no reply.
-                replies.extend(Some(out).filter(|_| request.name() != b"ADDRESS"));
+                replies.extend((request.name() != b"ADDRESS").then_some(out));
             }
             self.applier.end_batch();
             self.turn.batcher.answered(replies.len(), self.turn.now);

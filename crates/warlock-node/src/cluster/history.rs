@@ -366,8 +366,12 @@ fn outline_batch(
             if let Some(Directive::Keep(part)) = directive {
                 parts.insert(name_of(proposal.origin), proposal.commands.slice_ref(part));
             } else if let Some(Directive::Run(names)) = directive {
-                let found: Option<Vec<Bytes>> =
-                    names.chunks_exact(NAME_LENGTH).map(|name| parts.remove(name)).collect();
+                let found: Option<Vec<Bytes>> = names
+                    .as_chunks::<NAME_LENGTH>()
+                    .0
+                    .iter()
+                    .map(|name| parts.remove(name))
+                    .collect();
                 whole = found.unwrap_or_default().concat();
                 let Some(Ok(entry)) = Entries::new(&whole).next(&mut long_spans) else {
                     commands.push(("?".to_owned(), Outline::named("INCOMPLETE", Impact::Write)));

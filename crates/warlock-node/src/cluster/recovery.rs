@@ -207,7 +207,7 @@ impl<D: Disk> Recovery<D> {
         }
         let starts = identity.starts().count();
         // What a cluster was founded with is nothing that the log led to.
-        let own = Some(node).filter(|_| starts > 1);
+        let own = (starts > 1).then_some(node);
         begin_at_snapshot(&mut wal, &mut recovered, own)?;
         let fallback = fallback(&snapshots, &recovered, kept)?;
         let log_time = recovered.snapshot.as_ref().map_or(LogTime::ZERO, |meta| meta.log_time);

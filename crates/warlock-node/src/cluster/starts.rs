@@ -170,7 +170,7 @@ impl StartRegister {
             Some(known) => known.starts = Some(life.starts.clone()),
             None => {
                 self.take(now, node, newest, Some(life.starts.clone()), life.memory);
-                let found = Some(life.memory).filter(|_| !life.state_lost);
+                let found = (!life.state_lost).then_some(life.memory);
                 self.members.entry(node).and_modify(|known| known.found = found);
             }
         }

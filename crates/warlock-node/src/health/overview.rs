@@ -135,7 +135,7 @@ impl Overview {
         }
         let mut before = std::mem::take(&mut self.members);
         for entry in membership.members() {
-            let own = Some(&self.own).filter(|_| entry.node == self.local);
+            let own = (entry.node == self.local).then_some(&self.own);
             let mut member = before.remove(&entry.node).unwrap_or_else(|| Member {
                 seat: entry.seat,
                 peer_addr: self.addresses.get(&entry.node).cloned().unwrap_or_default(),

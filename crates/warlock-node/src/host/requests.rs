@@ -245,7 +245,7 @@ impl Host {
             .write_backs
             .newest(self.snapshots.log.covered())
             .max(self.snapshots.log.start());
-        let covered = Some(covered).filter(|_| !self.snapshots.policy.is_running());
+        let covered = (!self.snapshots.policy.is_running()).then_some(covered);
         let below = self.operating.operations.reset.begin(safe, self.applied(), covered)?;
         out.push(Effect::Fatal(Fatal::Reset(below)));
         Ok(())

@@ -107,7 +107,7 @@ fn a_restore_that_finds_no_room_is_no_new_directory() {
             assert!(step > 5, "the state was written");
             break;
         }
-        let is_done = match Recovery::run(disk.clone(), &options(3)) {
+        let is_done = match Recovery::run(disk, &options(3)) {
             Ok(recovery) => recovery.identity.key().is_some(),
             Err(error) => error.to_string().contains("not all of it came"),
         };

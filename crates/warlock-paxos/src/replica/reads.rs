@@ -104,7 +104,7 @@ impl Reads {
         master: Option<Mastership>,
         out: &mut Outputs,
     ) {
-        let reports = Some(Reports::default()).filter(|_| !mutant!(LeaseConfirms));
+        let reports = (!mutant!(LeaseConfirms)).then_some(Reports::default());
         let id = self.insert(Read::new(asker, deadline, reports));
         self.request(now, id, master, false, out);
     }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use warlock_node::status::{LimitUse, NodeStatus, Role, State, Status};
 
 const STYLE: &str = "\
@@ -68,7 +68,7 @@ pub(super) fn render_starting(reason: &str) -> String {
     page(&html! { h1 { "Starting" } p.down { "Not ready: " (reason) } })
 }
 
-fn page(content: &Markup) -> String {
+fn page(content: &Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -77,7 +77,7 @@ fn page(content: &Markup) -> String {
                 meta name="viewport" content="width=device-width";
                 meta http-equiv="refresh" content="2";
                 title { "Warlock" }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 (content)
@@ -103,7 +103,7 @@ fn console(status: &Status, gateway: SocketAddr) -> String {
 }
 
 /// The health of the cluster as this node sees it. `warlock-admin status` asks all nodes.
-fn verdict(status: &Status, limits: &[LimitUse]) -> Markup {
+fn verdict(status: &Status, limits: &[LimitUse]) -> Html {
     let is_whole = status.voters().all(NodeStatus::is_well) && !limits.iter().any(|it| it.full);
     let (class, word) = if is_whole { ("up", "Healthy") } else { ("faulty", "Degraded") };
     let survives = match status.survives().unwrap_or(0) {
@@ -114,7 +114,7 @@ fn verdict(status: &Status, limits: &[LimitUse]) -> Markup {
     html! { p class=(class) { (word) ", survives " (survives) } }
 }
 
-fn row(node: &NodeStatus) -> Markup {
+fn row(node: &NodeStatus) -> Html {
     let role = match node.role {
         Role::Master => "master",
         Role::Follower => "follower",

@@ -228,7 +228,7 @@ fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
         return step.count(0);
     }
     let is_set = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
-        let mut pairs = words.chunks_exact(2).map(|pair| (pair[0], pair[1]));
+        let mut pairs = words.as_chunks::<2>().0.iter().map(|pair| (pair[0], pair[1]));
         let is_there = |(field, _): (&[u8], &[u8])| hash.get(field).is_some();
         if wanted.is_some_and(|wanted| !pairs.clone().all(|pair| is_there(pair) == wanted)) {
             return Ok(false);

@@ -193,7 +193,7 @@ fn msetex(step: &mut Step<'_, '_, '_>) -> Outcome {
         Life::Unsaid | Life::Keep => None,
     };
     let hasher = step.scope.hasher;
-    let pairs = words.chunks_exact(2).map(|pair| (hasher.key(pair[0]), pair[1]));
+    let pairs = words.as_chunks::<2>().0.iter().map(|pair| (hasher.key(pair[0]), pair[1]));
     if let Some(wanted) = wanted {
         for (key, _) in pairs.clone() {
             if step.scope.get(key)?.is_some() != wanted {

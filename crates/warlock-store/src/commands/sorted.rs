@@ -209,7 +209,7 @@ impl Rules {
             None => !self.present,
             Some(old) => !(self.absent || self.greater && new <= old || self.less && new >= old),
         };
-        Ok(Some(new).filter(|_| is_allowed))
+        Ok(is_allowed.then_some(new))
     }
 }
 

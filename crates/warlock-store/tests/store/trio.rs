@@ -190,7 +190,7 @@ impl Trio {
             let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
             reply.limit(if number == node { usize::MAX } else { 0 });
             replica.applier.begin_proposal(origin, number == node);
-            replica.applier.begin_entry(Some(addressee).filter(|_| number == node));
+            replica.applier.begin_entry((number == node).then_some(addressee));
             replica.batch(|applier| with_request(words, |it| applier.apply(head, it, &mut reply)));
             if number == node && !out.is_empty() {
                 shown = show(&out);

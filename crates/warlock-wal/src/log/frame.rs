@@ -74,7 +74,7 @@ impl PendingFrame {
         let index = self.head.split_off(MARK_LENGTH);
         let bodies = std::mem::take(&mut self.bodies);
         (self.body_bytes, self.slots) = (0, None);
-        for (entry, body) in index.chunks_exact(ENTRY_LENGTH).zip(bodies) {
+        for (entry, body) in index.as_chunks::<ENTRY_LENGTH>().0.iter().zip(bodies) {
             let of = Slot::new((&entry[SLOT_AT..]).get_u64_le());
             if of >= slot {
                 self.head.extend_from_slice(entry);
@@ -192,7 +192,8 @@ pub(crate) fn entries(frame: &Bytes, mark: &Mark) -> Option<Vec<Entry>> {
     }
     let mut body_start = start;
     let mut entries = Vec::with_capacity(index.len() / ENTRY_LENGTH);
-    for mut entry in index.chunks_exact(ENTRY_LENGTH) {
+    for entry in index.as_chunks::<ENTRY_LENGTH>().0 {
+        let mut entry = entry.as_slice();
         let kind = entry.get_u8();
         entry.advance(1);
         let node = NodeId::new(entry.get_u16_le());

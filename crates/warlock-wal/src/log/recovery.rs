@@ -510,7 +510,7 @@ fn marks(page: &[u8], salt: u64, offset: u64) -> impl Iterator<Item = Found> {
 /// The readable copies of the seal of a frame that ends at `offset`, where `page` starts.
 fn seals(page: &[u8], salt: u64, offset: u64) -> impl Iterator<Item = Found> {
     let sector = &page[..page.len().min(SECTOR)];
-    let copies = sector.chunks_exact(MARK_LENGTH);
+    let copies = sector.as_chunks::<MARK_LENGTH>().0.iter();
     copies.filter_map(move |copy| Mark::decode(copy, Kind::Seal, salt, offset))
 }
 

@@ -545,9 +545,7 @@ pub(crate) fn write_seal<F: DiskFile>(
 ) -> Result<(), IoError> {
     let seal = mark.encode(Kind::Seal, salt, position);
     let mut sector = [0; SECTOR];
-    for copy in sector.chunks_exact_mut(MARK_LENGTH) {
-        copy.copy_from_slice(&seal);
-    }
+    sector.as_chunks_mut::<MARK_LENGTH>().0.fill(seal);
     let end = position + mark.length;
     file.write_at(&mut [IoSlice::new(&sector)], end).doing("write", name)
 }

@@ -106,7 +106,7 @@ pub(super) fn conditions_follow_the_standard(node: &Node) {
             for (method, status) in ["GET", "PUT", "DELETE"].into_iter().zip(statuses) {
                 let prepare = if before.is_some() { "PUT" } else { "DELETE" };
                 http.request(prepare, PATH, &[], before.unwrap_or_default().as_bytes());
-                let value = Some("new").filter(|_| method == "PUT");
+                let value = (method == "PUT").then_some("new");
                 let response = http.request(method, PATH, headers, value.unwrap_or("").as_bytes());
                 let after = if method != "GET" && status < 300 { value } else { before };
                 let found = Some(http.get(PATH)).filter(|it| it.status == 200).map(|it| it.text());

@@ -1,7 +1,5 @@
 //! `warlock-admin backup` against a node that sends the snapshot of a future release.
 
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
-
 use std::net::TcpListener;
 use std::process::{Command, Output};
 use std::{fs, thread};

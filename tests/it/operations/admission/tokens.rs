@@ -1,5 +1,4 @@
 //! Join tokens (A11).
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use serde_json::Value as Json;
 use warlock_tests::{Cluster, done, eventually, operate, refused};

@@ -2,7 +2,6 @@
 //!
 //! `REDIS7_SERVER`, `REDIS8_SERVER` and `VALKEY_SERVER` name further servers to try, and
 //! `WARLOCK_SIDE_PROGRAM` another backing Redis.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 mod boundaries;
 mod keys;

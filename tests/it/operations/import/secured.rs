@@ -1,5 +1,4 @@
 //! Sources with TLS and users, and a cluster that requires both.
-#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
 use std::process::Command;

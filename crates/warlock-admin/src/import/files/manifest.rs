@@ -48,7 +48,8 @@ impl Manifest {
                 Progress::Complete { .. } => {}
             }
             let words: Vec<_> = spans.request(line).args().collect();
-            let value = |name: &[u8]| Some(words.chunks_exact(2).find(|it| it[0] == name)?[1]);
+            let value =
+                |name: &[u8]| Some(words.as_chunks::<2>().0.iter().find(|it| it[0] == name)?[1]);
             let name = value(b"file").filter(|name| !name.contains(&b'/'))?;
             let file = path.with_file_name(OsStr::from_bytes(name));
             match value(b"type")? {

@@ -55,7 +55,7 @@ pub(in crate::import) fn scan(
             }
             let replies = source.read(database, &requests)?;
             let since_ms = if has_dates { 0 } else { now_ms().cast_signed() + ahead_ms };
-            for (key, replies) in keys.iter().zip(replies.chunks_exact(2)) {
+            for (key, replies) in keys.iter().zip(replies.as_chunks::<2>().0) {
                 load(database, key, replies, since_ms, loader)?;
             }
             if cursor == 0 {

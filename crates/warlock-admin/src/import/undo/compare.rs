@@ -36,7 +36,7 @@ pub(super) fn find(
         requests.push(&[b"DUMP", &name]);
     }
     let (replies, now_ms) = (cluster.read(database, &requests)?, now_ms());
-    let judge = |(key, replies): (&&Key, &[Value])| match replies {
+    let judge = |(key, replies): (&&Key, &[Value; 2])| match replies {
         [Value::Integer(-2), _] | [_, Value::Null] => Ok(Found::Nothing),
         [Value::Integer(deadline_ms), dump] => {
             let is_as_lasting = match (key.deadline_ms, u64::try_from(*deadline_ms).ok()) {
@@ -52,7 +52,7 @@ pub(super) fn find(
         }
         _ => Err(refusal("PEXPIRETIME", &String::from_utf8_lossy(bytes(&replies[0])))),
     };
-    keys.iter().zip(replies.chunks_exact(2)).map(judge).collect()
+    keys.iter().zip(replies.as_chunks::<2>().0).map(judge).collect()
 }
 
 /// A sum of the elements that depends neither on their encoding nor on the times at which a stream

@@ -151,7 +151,9 @@ impl Fingerprint {
                 // Versions write scores with different digits, and adding zero makes 0 of -0.
                 let score = |text| parse::<f64>(bytes(text)).map(|score| (score + 0.0).to_bits());
                 elements
-                    .chunks_exact(2)
+                    .as_chunks::<2>()
+                    .0
+                    .iter()
                     .for_each(|pair| self.add((bytes(&pair[0]), score(&pair[1]))));
                 if elements.len() == 2 * PAGE {
                     ask(Query::SortedSet(from + PAGE));
@@ -162,10 +164,11 @@ impl Fingerprint {
                 members.iter().for_each(|member| self.add(bytes(member)));
             }
             Query::Hash(_) => {
-                let pairs = scanned(elements, |cursor| ask(Query::Hash(cursor))).chunks_exact(2);
-                pairs.clone().for_each(|pair| self.add((bytes(&pair[0]), bytes(&pair[1]))));
-                if pairs.len() > 0 {
-                    ask(Query::FieldDates(pairs.map(|pair| bytes(&pair[0]).to_vec()).collect()));
+                let pairs = scanned(elements, |cursor| ask(Query::Hash(cursor))).as_chunks::<2>().0;
+                pairs.iter().for_each(|[field, value]| self.add((bytes(field), bytes(value))));
+                if !pairs.is_empty() {
+                    let fields = pairs.iter().map(|[field, _]| bytes(field).to_vec());
+                    ask(Query::FieldDates(fields.collect()));
                 }
             }
             Query::FieldDates(fields) => {

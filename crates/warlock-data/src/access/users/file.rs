@@ -44,7 +44,7 @@ impl Users {
     /// The users file that has these users.
     #[must_use]
     pub fn to_file(&self) -> Vec<u8> {
-        self.sorted().into_iter().flat_map(|it| it.line().into_iter().chain([b'\n'])).collect()
+        self.sorted().into_iter().flat_map(|it| it.line().into_iter().chain(*b"\n")).collect()
     }
 }
 

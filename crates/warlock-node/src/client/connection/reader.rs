@@ -204,7 +204,7 @@ impl LocalReader<'_> {
         turn.stats.count_waited(self.read_grant.is_idle());
         let level = self.read_grant.level_in_force(self.state.reads, &turn.shared);
         // Only a ticket for every write lets later reads that accept some staleness pass.
-        let obstacle = Some(obstacle).filter(|_| level == ReadLevel::Linearizable);
+        let obstacle = (level == ReadLevel::Linearizable).then_some(obstacle);
         if self.read_grant.want(obstacle) {
             turn.read_indexes.want(self.state.id, obstacle.map(|it| Slot::new(it.awaited)));
         }

@@ -160,7 +160,7 @@ fn add_grants(found: &mut [Found<'_>], chunks: &[(u64, Chunk)]) {
     let grants =
         BTreeMap::from_iter(grants.map(|it| ((it.head.token, it.names().next()), it.head)));
     for (Record { head, notes, .. }, name) in found {
-        let name = Some(*name).filter(|_| !Notes::decode(notes).etcd_key.is_empty());
+        let name = (!Notes::decode(notes).etcd_key.is_empty()).then_some(*name);
         if let Some(grant) = grants.get(&(head.token, name)) {
             head.granted_ms = head.granted_ms.or(grant.granted_ms);
             head.waited_ms = head.waited_ms.or(grant.waited_ms);

@@ -137,7 +137,7 @@ impl Leadership {
 /// probed the new address.
 fn moved_voter(change: &Change, membership: &Membership) -> Option<NodeId> {
     let Change::Readdress { node, .. } = change else { return None };
-    Some(*node).filter(|_| membership.voters().len() > 2)
+    (membership.voters().len() > 2).then_some(*node)
 }
 
 /// The fault for which `node` counts as absent although it answers heartbeats.

@@ -261,7 +261,8 @@ impl Applier {
 
     /// Executes the command that came in the parts with these names.
     fn answer_parts(&mut self, names: &[u8], replies: &mut impl Replies) -> Applied {
-        let whole = parts::take(&mut self.keyspace.scope(PARTS), names.chunks_exact(NAME_LENGTH));
+        let whole =
+            parts::take(&mut self.keyspace.scope(PARTS), names.as_chunks::<NAME_LENGTH>().0);
         let mut spans = RequestSpans::default();
         let entry = whole.as_ref().map(|whole| Entries::new(whole).next(&mut spans));
         let Some(Some(Ok((head, request)))) = entry else {

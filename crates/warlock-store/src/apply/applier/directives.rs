@@ -45,7 +45,7 @@ impl Applier {
                 parts::keep(&mut keyspace.scope(PARTS), &it.name, part);
             }
             (Directive::Drop(names), Some(_)) => {
-                drop(parts::take(&mut keyspace.scope(PARTS), names.chunks_exact(NAME_LENGTH)));
+                drop(parts::take(&mut keyspace.scope(PARTS), names.as_chunks::<NAME_LENGTH>().0));
             }
             (Directive::Reset(node), Some(_)) => {
                 let is_allowed = parts::allow_reset(&mut keyspace.scope(PARTS), node);

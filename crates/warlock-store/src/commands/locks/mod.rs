@@ -488,8 +488,8 @@ pub(super) fn begin_claim(
     reply: &mut ReplyWriter<'_>,
 ) {
     let numbers = [
-        ("token", Some(number).filter(|_| claim.missing.is_none())),
-        ("permits", Some(claim.permits.into()).filter(|_| claim.permits != SHARED)),
+        ("token", claim.missing.is_none().then_some(number)),
+        ("permits", (claim.permits != SHARED).then_some(claim.permits.into())),
         ("session", claim.session),
         ("age", Some(now_ms.saturating_sub(claim.since_ms))),
         ("ttl", left_ms),

@@ -322,8 +322,8 @@ impl RequestRow {
     fn write(&self, access: &Access, reply: &mut ReplyWriter<'_>) {
         let Self { number, claim, age_ms, left_ms } = self;
         let numbers = [
-            ("token", Some(*number).filter(|_| claim.missing.is_none())),
-            ("permits", Some(claim.permits.into()).filter(|_| claim.permits != SHARED)),
+            ("token", claim.missing.is_none().then_some(*number)),
+            ("permits", (claim.permits != SHARED).then_some(claim.permits.into())),
             ("session", claim.session),
             ("age", Some(*age_ms)),
             ("ttl", *left_ms),
