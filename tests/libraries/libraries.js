@@ -71,7 +71,8 @@ async function bullmq() {
 
 // Three web servers, each with a node of its own, count the visits of one browser.
 async function connectRedis() {
-  const { RedisStore } = require("connect-redis");
+  // By its name, the package can only be imported, and `import` ignores NODE_PATH.
+  const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis`);
   const session = require("express-session");
   const serve = async (url) => {
     const store = new RedisStore({ client: await nodeRedis(url) });
