@@ -23,7 +23,7 @@ fingerprint() { # paths in one word, which need not exist
 # Installs the packages of a directory with a package-lock.json.
 npm_install() { # directory
     if ! command -v npm >/dev/null; then
-        echo "there is no npm: install Node 26 or later, or run scripts/setup" >&2
+        echo "there is no npm: install Node 26 or newer" >&2
         exit 1
     fi
     refresh "$1" "$1/package-lock.json $1/node_modules/.package-lock.json" \
