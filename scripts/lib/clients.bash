@@ -1,6 +1,10 @@
 # shellcheck shell=bash
 # The part of scripts/setup that installs from PyPI and npm.
 
+# shellcheck source=scripts/lib/npm.bash
+source scripts/lib/npm.bash
+require_node
+
 clients="${CARGO_TARGET_DIR:-target}/clients"
 mkdir --parents "$clients"
 if [[ ! -x $clients/python/bin/python ]]; then

@@ -20,12 +20,16 @@ fingerprint() { # paths in one word, which need not exist
     { find $1 -type f -exec cksum {} + 2>/dev/null || true; } | sort | cksum
 }
 
-# Installs the packages of a directory with a package-lock.json.
-npm_install() { # directory
-    if ! command -v npm >/dev/null; then
-        echo "there is no npm: install Node 26 or newer" >&2
+require_node() {
+    if (($(node --print 'parseInt(process.versions.node)' 2>/dev/null || echo 0) < 26)); then
+        echo "install Node 26 or newer with npm, for example from nodejs.org" >&2
         exit 1
     fi
+}
+
+# Installs the packages of a directory with a package-lock.json.
+npm_install() { # directory
+    require_node
     refresh "$1" "$1/package-lock.json $1/node_modules/.package-lock.json" \
         npm ci --silent --no-audit --no-fund --prefix "$1"
 }
