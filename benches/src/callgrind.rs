@@ -26,7 +26,7 @@ const ALLOCATORS: [&str; 11] = [
 ];
 
 /// The functions that Warlock and Valkey call ten times a second.
-const TICK_HANDLERS: [&str; 2] = ["warlock_node::host::Host::handle_tick", "serverCron"];
+const TICK_HANDLERS: [&str; 2] = ["<warlock_node::host::Host>::handle_tick", "serverCron"];
 
 /// The profiles of the processes that were started under [`Self::wrapper`].
 #[derive(Debug)]
