@@ -78,7 +78,8 @@ impl Host {
             Vec::from_iter(result["start_command"].as_str().expect("it is text").split(' '));
         let mut command = Command::new(words[0]);
         self.node = Some(Process::start(command.args(&words[1..]), &self.path("etc/log")));
-        self.awaits("wait-ready", "is ready");
+        let done = self.admin("wait-ready");
+        assert!(done.code == Some(0) && done.log.contains("is ready"), "{}", done.log);
     }
 
     #[track_caller]
@@ -110,7 +111,11 @@ fn machines_are_enrolled_and_a_cluster_is_founded_once() {
 
     fs::write(second.path("token"), founded.to_string()).unwrap();
     let joined = second.enrol(&format!("join --token-file {}", second.path("token").display()));
+    let early = second.admin("wait-ready --timeout 1s");
+    assert!(early.code == Some(4) && early.log.contains("has not served"), "{}", early.log);
     second.start(&joined);
+    let denials = second.admin("exec ACL LOG");
+    assert!(denials.code == Some(0) && !denials.log.contains("auth"), "{}", denials.log);
     let again = second.enrol(&join);
     assert_eq!((&again["seat"], &again["changed"]), (&"voter".into(), &false.into()));
     assert!(fs::read_to_string(second.path(SETTINGS)).unwrap().contains("[etcd]"));

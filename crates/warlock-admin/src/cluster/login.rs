@@ -53,8 +53,8 @@ pub(crate) fn explain_stored(failure: Failure, stored: &Stored) -> Failure {
              Run `warlockd check-config /etc/warlock/warlock.toml`, or pass --credentials.",
         ),
         Stored::Used(_) if failure.code == ErrorCode::WrongPass => failure.advise(
-            "The cluster does not know the stored login of root. If this machine is a member, \
-             `sudo warlock-admin init` renews it.",
+            "The cluster does not know the stored login of root. If the node is still joining, run \
+             `sudo warlock-admin wait-ready`. On a member, `sudo warlock-admin init` renews it.",
         ),
         Stored::Unused | Stored::OnlyForRoot | Stored::Unusable | Stored::Used(_) => failure,
     }

@@ -63,10 +63,11 @@ pub(crate) async fn run(arguments: &mut Arguments, output: &Output) -> Result<Ex
         root_user::apply(arguments);
     }
     membership::moves::prepare(arguments, output).await?;
-    if matches!((&arguments.action, &arguments.login.stored), (Action::WaitReady, Stored::Unusable))
+    let (limit, began) = (arguments.timeout(), Instant::now());
+    if matches!(arguments.action, Action::WaitReady)
+        && matches!(arguments.login.stored, Stored::Unusable | Stored::Used(_))
+        && root_user::await_login(limit, output).await?
     {
-        let (limit, began) = (arguments.timeout(), Instant::now());
-        root_user::await_authority(limit).await;
         arguments.timeout = Some(limit.saturating_sub(began.elapsed()).max(CONNECT_TIMEOUT_MAX));
         root_user::apply(arguments);
     }

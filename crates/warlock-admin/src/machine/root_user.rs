@@ -20,6 +20,7 @@ use super::address::host_of;
 use super::settings::{Found, Written};
 use super::{Machine, write_file};
 use crate::cli::{Action, Arguments, Stored};
+use crate::output::Output;
 use crate::output::failure::Failure;
 
 const NAME_PREFIX: &str = "warlock-root-n";
@@ -172,15 +173,29 @@ pub(crate) async fn await_trust(bundle: &str) {
     }
 }
 
-/// Waits while the stored login lacks only `ca.pem`, which a node writes when it first serves.
-pub(crate) async fn await_authority(limit: Duration) {
+/// Waits until the stored login can be used: a node writes `ca.pem` and sets the password when it
+/// first serves. An earlier attempt would count as a failed login. Returns whether it has waited.
+pub(crate) async fn await_login(limit: Duration, output: &Output) -> Result<bool, Failure> {
     let (machine, deadline) = (Machine::this(), Instant::now() + limit);
-    let Some((written, member)) = machine.member() else { return };
-    let data_dir = &written.settings.data_dir;
-    let Some(credentials) = read(&machine, &member) else { return };
-    while with_ca(credentials.clone(), data_dir).is_none() && Instant::now() < deadline {
+    let Some((written, member)) = machine.member() else { return Ok(false) };
+    let (node, data_dir) = (member.node, &written.settings.data_dir);
+    let Some(credentials) = read(&machine, &member) else { return Ok(false) };
+    let is_pending = || is_requested(data_dir) || with_ca(credentials.clone(), data_dir).is_none();
+    if !is_pending() {
+        return Ok(false);
+    }
+    let reason = "it has not served since `init` or `join`";
+    while is_pending() && Instant::now() < deadline {
+        output.progress(&format!("waiting for n{node}: {reason}"));
         tokio::time::sleep(LOOK_PAUSE).await;
     }
+    output.progress_end();
+    if is_requested(data_dir) {
+        let message = format!("n{node} is not ready after {limit:?}: {reason}");
+        let next = "Start the node, read its log, or allow more time with --timeout.";
+        return Err(Failure::new(ErrorCode::TimedOut, message).advise(next));
+    }
+    Ok(true)
 }
 
 /// systemd hands the file to the backup unit, which does not run as root.
