@@ -111,11 +111,7 @@ fn machines_are_enrolled_and_a_cluster_is_founded_once() {
 
     fs::write(second.path("token"), founded.to_string()).unwrap();
     let joined = second.enrol(&format!("join --token-file {}", second.path("token").display()));
-    let early = second.admin("wait-ready --timeout 1s");
-    assert!(early.code == Some(4) && early.log.contains("has not served"), "{}", early.log);
     second.start(&joined);
-    let denials = second.admin("exec ACL LOG");
-    assert!(denials.code == Some(0) && !denials.log.contains("auth"), "{}", denials.log);
     let again = second.enrol(&join);
     assert_eq!((&again["seat"], &again["changed"]), (&"voter".into(), &false.into()));
     assert!(fs::read_to_string(second.path(SETTINGS)).unwrap().contains("[etcd]"));
@@ -188,6 +184,33 @@ fn all_machines_move_and_a_backup_is_restored_with_the_same_authority() {
     let as_app = format!("--credentials {} --addr {}", login.display(), second.address);
     second.awaits(&format!("{as_app} exec GET app:day"), "monday");
     assert_eq!(first.admin("exec ACL USERS").log.matches("warlock-root").count(), 2);
+}
+
+#[test]
+fn wait_ready_tries_no_password_that_the_node_has_yet_to_set() {
+    const HASH_OF_NEW: &str = "11507a0e2f5e69d5dfa40a62a1bd7b6ee57e6bcd85c67c9b8431b36fff21c437";
+    let _machine = Machine::reserve();
+    let [mut first, mut second] = [13, 14].map(Host::new);
+    let founded = first.enrol("init");
+    first.start(&founded);
+    let joined = second.enrol(&join_with(&founded));
+    second.start(&joined);
+
+    // As during a slow join, the node takes logins, but cannot set the password of root.
+    first.node.take().unwrap().kill();
+    let credentials = second.path("etc/warlock/root.credentials");
+    let stored = fs::read_to_string(&credentials).unwrap();
+    let (before, _) = stored.split_once("password = ").unwrap();
+    fs::write(credentials, format!("{before}password = new\n")).unwrap();
+    let request = format!("warlock-root-n2 {HASH_OF_NEW}");
+    fs::write(second.path(DATA).join("enrol-admin"), request).unwrap();
+    let early = second.admin("wait-ready --timeout 1s");
+    assert!(early.code == Some(4) && early.log.contains("has not served"), "{}", early.log);
+
+    first.start(&founded);
+    assert_eq!(second.admin("wait-ready").code, Some(0));
+    let denials = second.admin("exec ACL LOG");
+    assert!(denials.code == Some(0) && !denials.log.contains("auth"), "{}", denials.log);
 }
 
 #[test]
