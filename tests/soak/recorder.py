@@ -4,7 +4,6 @@ import re
 import time
 from collections import defaultdict
 from contextlib import suppress
-from itertools import product
 from pathlib import Path
 
 from harness.network import MACHINES
@@ -14,11 +13,11 @@ from harness.waiting import wait_for
 from .alerts import data_without_cache
 from .cluster import USUAL_FOLLOWER, USUAL_MASTER
 from .program import Program
-from .resources import MIB, OTHER_DATA, TOLERANCES, Series, keeps_growing, levels, measure
+from .resources import MIB, OTHER_DATA, TOLERANCES, Series, judged, keeps_growing, levels, measure
 
 # Twice as long as any event, with the restarts of the programs.
 STALL_S = 150
-NODES, STEADY = [f"m{it}" for it in MACHINES], (USUAL_MASTER, USUAL_FOLLOWER)
+NODES, STEADY = [f"m{it}" for it in MACHINES], (f"m{USUAL_MASTER}", f"m{USUAL_FOLLOWER}")
 
 
 def check_processes() -> None:
@@ -69,14 +68,16 @@ class Recorder:
         """Judges the time from the end of the upgrade to the end of the last event."""
         upgraded, end = self.events[0][1], self.events[-1][1]
         growing = []
-        for machine, (resource, tolerance) in product(STEADY, TOLERANCES.items()):
-            series = [
-                it for it in self.resources[resource][f"m{machine}"] if upgraded < it[0] < end
-            ]
-            trend = f"m{machine}, {resource}: {' to '.join(f'{it:.1f}' for it in levels(series))}"
-            print(trend)
-            if keeps_growing(series, tolerance):
-                growing.append(trend)
+        for resource, tolerance in TOLERANCES.items():
+            nodes = {
+                name: [it for it in self.resources[resource][name] if upgraded < it[0] < end]
+                for name in STEADY
+            }
+            for name, series in judged(resource, nodes).items():
+                trend = f"{name}, {resource}: {' to '.join(f'{it:.1f}' for it in levels(series))}"
+                print(trend)
+                if keeps_growing(series, tolerance):
+                    growing.append(trend)
         assert not growing, f"a node keeps growing: {'; '.join(growing)}"
 
     def line(self, activity: str) -> str:

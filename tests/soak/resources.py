@@ -36,6 +36,14 @@ def measure(pid: int, data: Path) -> dict[str, float]:
     }
 
 
+def judged(resource: str, nodes: dict[str, Series]) -> dict[str, Series]:
+    """Clients move their connections between nodes, so descriptors count as one sum."""
+    if resource != "descriptors":
+        return nodes
+    samples = zip(*nodes.values(), strict=False)
+    return {" and ".join(nodes): [(it[0][0], sum(value for _, value in it)) for it in samples]}
+
+
 def levels(series: Series) -> list[float]:
     """The medians of the last four fifths. The first fifth is the warm-up."""
     values = [value for _, value in series]
