@@ -3,7 +3,7 @@
 import pytest
 
 from .ledgers import Record, check_counter, open_jobs
-from .resources import judged, keeps_growing
+from .resources import Series, judged, keeps_growing
 
 
 def grant(token: int, read: int, until: float = 0.5) -> Record:
@@ -62,6 +62,6 @@ def test_only_lasting_growth_is_a_leak(values: list[float], is_leak: bool) -> No
 
 @pytest.mark.parametrize(("other", "is_leak"), [(range(100, 0, -1), False), ([100] * 100, True)])
 def test_connections_that_move_are_no_leak(other: list[float], is_leak: bool) -> None:
-    nodes = {"m1": list(enumerate(range(100))), "m2": list(enumerate(other))}
+    nodes: dict[str, Series] = {"m1": list(enumerate(range(100))), "m2": list(enumerate(other))}
     [series] = judged("descriptors", nodes).values()
     assert keeps_growing(series, tolerance=16) == is_leak
