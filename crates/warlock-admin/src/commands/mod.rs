@@ -64,10 +64,16 @@ pub(crate) async fn run(arguments: &mut Arguments, output: &Output) -> Result<Ex
     }
     membership::moves::prepare(arguments, output).await?;
     let (limit, began) = (arguments.timeout(), Instant::now());
-    if matches!(arguments.action, Action::WaitReady)
-        && matches!(arguments.login.stored, Stored::Unusable | Stored::Used(_))
-        && root_user::await_login(limit, output).await?
-    {
+    let is_login_outdated = match (&arguments.action, &arguments.login.stored) {
+        (Action::WaitReady, Stored::Used(_)) => root_user::await_login(limit, output).await?,
+        // It may have become usable even without a wait.
+        (Action::WaitReady, Stored::Unusable) => {
+            root_user::await_login(limit, output).await?;
+            true
+        }
+        _ => false,
+    };
+    if is_login_outdated {
         arguments.timeout = Some(limit.saturating_sub(began.elapsed()).max(CONNECT_TIMEOUT_MAX));
         root_user::apply(arguments);
     }
