@@ -93,8 +93,10 @@ describe('three machines', () => {
   test('Z3: a new device opens the name after the crash, and so does a reloaded page', async () => {
     await enqueue(await newPage(await network.device()));
     await allShowEachOnce();
-    // The browser keeps the dead address for a minute.
-    if (size(false, true)) await eventually(() => pages[0].reload({ timeout: 5000 }), 120_000);
+    // The browser keeps the dead address for a minute. A reload resolves without a response if the
+    // error page of the previous attempt appears meanwhile.
+    const reload = async () => assert.ok(await pages[0].reload({ timeout: 5000 }));
+    if (size(false, true)) await eventually(reload, 120_000);
     await allShowEachOnce();
   });
 
