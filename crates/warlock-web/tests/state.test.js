@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AppState } from '../dist/app/state.js';
+import { toJson } from '../dist/util.js';
 import { range, seeded, size } from './harness.js';
 
 const VALUES = [
@@ -36,7 +37,7 @@ const operation = (seed) => (state) => {
     (it) => (it[pick(KEYS.slice(0, 5))] = value()),
     (it) => (it.a = { ...node() }),
     (it) => (it.b = structuredClone(node())),
-    (it) => (it.b = [node() === it, node() === it.a, JSON.stringify(it)?.length]),
+    (it) => (it.b = [node() === it, node() === it.a, toJson(it)?.length]),
     (it) => delete it[pick(KEYS)],
     (it) => draw(8) || Object.freeze(it),
     list((it) => it.push(value())),
@@ -48,6 +49,28 @@ const operation = (seed) => (state) => {
   ];
   range(1 + draw(3)).forEach(() => pick(changes)(node()));
 };
+
+// It comes first, because it measures the peak memory of the process.
+test('an operation that makes a cycle fails, and takes little memory', () => {
+  const text = JSON.stringify({ notes: 'x'.repeat(20_000), tickets: [] });
+  const cycles = [
+    (it) => it.tickets.push(it),
+    (it) => {
+      const own = JSON.parse(text);
+      own.tickets.push(own);
+      it.tickets.push(own);
+    },
+  ];
+  const before = process.resourceUsage().maxRSS;
+  for (const step of cycles) {
+    const state = new AppState(text);
+    assert.throws(() => state.run('operation', step), /circular/);
+    state.replay(step);
+    assert.equal(state.text, text);
+  }
+  const grownKib = process.resourceUsage().maxRSS - before;
+  assert.ok(grownKib < 100 * 1024, `${grownKib} KiB`);
+});
 
 test('random operations give the same state in place as on a copy', () => {
   for (const seed of range(size(20, 5000))) {

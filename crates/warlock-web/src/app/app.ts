@@ -3,7 +3,7 @@
 import { closedError, WarlockError } from '../client/error.js';
 import { Socket } from '../client/socket.js';
 import { connect, type Options, type Warlock } from '../client/warlock.js';
-import { Deferred, isText, Listeners, pause, randomId } from '../util.js';
+import { Deferred, isText, Listeners, pause, randomId, toJson } from '../util.js';
 import { Follower } from './follower.js';
 import {
   History,
@@ -139,7 +139,7 @@ export class App<State extends object, Operations extends Record<string, Operati
       throw new TypeError(`the operations are ${Object.keys(operations).join(', ')}`);
     }
     const call: Call = { id: randomId(), time: Date.now(), version, operation, params };
-    const [text, waiting] = [JSON.stringify(call), { done: new Deferred<unknown>() }];
+    const [text, waiting] = [toJson(call), { done: new Deferred<unknown>() }];
     if (!isText(text, CALL_BYTES_MAX) || this.#waiting.size === WAITING_MAX) {
       throw new RangeError(
         `a call has at most ${CALL_BYTES_MAX} bytes, and ${WAITING_MAX} may wait`,
@@ -156,7 +156,7 @@ export class App<State extends object, Operations extends Record<string, Operati
   async send(data: unknown): Promise<void> {
     const warlock = await this.#client;
     const topic = this.#key(warlock, 'messages');
-    const text = JSON.stringify({ type: 'publish', topic, data: data ?? null });
+    const text = toJson({ type: 'publish', topic, data: data ?? null });
     if (!isText(text, MESSAGE_BYTES_MAX)) {
       throw new RangeError(`a message has at most ${MESSAGE_BYTES_MAX} bytes`);
     }

@@ -5,6 +5,8 @@
  * shared objects and nothing that JSON lacks. Only the values that were written need that step.
  */
 
+import { toJson } from '../util.js';
+
 type Node = Record<string, unknown>;
 
 /** Characters that a member takes in JSON besides its name and its value. */
@@ -89,7 +91,7 @@ export class Draft {
     const encoded = [...this.#written].flatMap(([node, keys]) =>
       [...keys]
         .filter((key) => Object.hasOwn(node, key))
-        .map((key) => ({ node, key, text: JSON.stringify({ [key]: node[key] }) })),
+        .map((key) => ({ node, key, text: toJson({ [key]: node[key] }) })),
     );
     for (const { node, key, text } of encoded) {
       const copy = JSON.parse(text) as Node;

@@ -6,7 +6,7 @@
  */
 
 import { WarlockError } from '../client/error.js';
-import { isRecord } from '../util.js';
+import { isRecord, toJson } from '../util.js';
 import { AppState } from './state.js';
 
 /** Calls, and characters of them, after which a checkpoint is due. */
@@ -95,7 +95,7 @@ export class History<State extends object> {
     if (typeof state !== 'object' || state === null) {
       throw new TypeError('init must be an object, or a function that returns one');
     }
-    this.initial = JSON.stringify(state);
+    this.initial = toJson(state);
     this.#state = new AppState(this.initial);
   }
 

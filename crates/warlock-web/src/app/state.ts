@@ -1,6 +1,6 @@
 /** The state of an app, which only whole operations change. */
 
-import { isRecord } from '../util.js';
+import { isRecord, toJson } from '../util.js';
 import { Draft } from './draft.js';
 
 /** Characters of the state as JSON. A checkpoint must fit into a request. */
@@ -28,7 +28,7 @@ export class AppState<State extends object> {
   run(name: string, step: Step<State>): unknown {
     const state = JSON.parse(this.text) as State;
     const result = step(state);
-    const text = JSON.stringify(state);
+    const text = toJson(state);
     const names = (it: object) => Object.keys(it).sort().join();
     const isNewState = isRecord(result) && result !== state && names(result) === names(state);
     if (result instanceof Promise || (isNewState && text === this.#text)) {
