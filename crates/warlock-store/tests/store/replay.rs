@@ -18,7 +18,7 @@ use warlock_store::{COMMANDS, Class, CommandSpec, Directive, FEATURE_VERSION, Tr
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The newest feature version that a release has. All changes since then share the next one.
-const RELEASED: u32 = 5;
+const RELEASED: u32 = 6;
 const _: () = assert!(FEATURE_VERSION <= RELEASED + 1);
 
 const ADVICE: &str = "keep the released behaviour in legacy.rs; see docs/internals/versions.md";
