@@ -176,6 +176,11 @@ impl Node {
         self.finish()
     }
 
+    /// Has the process read its settings again (SIGHUP).
+    pub fn reload(&self) {
+        self.signal(Signal::HUP);
+    }
+
     /// Waits until the process ends by itself.
     ///
     /// # Panics

@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use rustix::process::{Pid, Signal, kill_process};
 use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, Node, eventually};
 
@@ -26,11 +25,6 @@ fn await_ready(node: &Node) {
         let page = node.page("/readyz").map_err(|error| error.to_string())?;
         (page.status == 200).then_some(()).ok_or(page.body)
     });
-}
-
-fn reload(node: &Node) {
-    let process = Pid::from_raw(node.process_id().try_into().unwrap()).unwrap();
-    kill_process(process, Signal::HUP).unwrap();
 }
 
 fn with_users(file: &Path, lines: &str, nodes: u16) -> Cluster {
@@ -65,12 +59,12 @@ fn a_reload_applies_an_edit_and_survives_a_wrong_one() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut cluster = with_users(file.path(), "user app on >old", 1);
     fs::write(file.path(), format!("{ADMIN}user app on >new")).unwrap();
-    reload(cluster.node(1));
+    cluster.node(1).reload();
     eventually("the new password logs in", || {
         logs_in(cluster.node(1), "app new").then_some(()).ok_or_else(String::new)
     });
     fs::write(file.path(), "user app on +nonsense").unwrap();
-    reload(cluster.node(1));
+    cluster.node(1).reload();
     cluster.node(1).await_log("the settings were not applied");
     assert!(logs_in(cluster.node(1), "admin root"));
     cluster.node_mut(1).terminate();

@@ -279,6 +279,11 @@ fn released_credentials_and_clients_of_objects_stay_valid() {
         let mut client = cluster.node(1).connect();
         for part in PARTS {
             assert_eq!(run(part, "exec ACL WHOAMI").trim(), format!("{part}-user"));
+            if Kinds::of(release, "disk").has_version_6() {
+                let line = format!("--credentials {part}-revoked.credentials exec ACL WHOAMI");
+                let said = data::run_admin(&Programs::current(), &clock, cluster.node(1), &line);
+                assert!(said.log.contains("revoked") && said.code != Some(0), "{}", said.log);
+            }
 
             // The release has executed the first two of these operations.
             let id = client.text(&["GET", &format!("{part}:object:client")]);

@@ -57,10 +57,7 @@ fn a_changed_reply_is_reported_by_name() {
 
 #[test]
 fn every_released_http_response_is_the_same() {
-    let lost = http::replay(&Programs::current(), &released("http.list"));
-    // One transaction and one script fail, and get 500 now.
-    let corrected = ["http POST /v1/command: status 200"; 2];
-    assert_eq!(lost, corrected, "released responses differ (docs/internals/releases.md)");
+    assert_nothing_lost(&http::replay(&Programs::current(), &released("http.list")));
 }
 
 #[test]

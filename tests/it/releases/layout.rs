@@ -14,7 +14,7 @@ use warlock_tests::releases::{MANUAL_UPGRADE, Release, data, layout};
 use crate::operations::upgrade::crc32c;
 
 /// The feature version of the last release.
-const VERSION: usize = 5;
+const VERSION: usize = 6;
 /// Keys whose values contain a time, a slot, an ID or a random choice. Only their lengths count.
 const VARYING: [&str; 11] = [
     ":hash",

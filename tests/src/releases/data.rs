@@ -6,10 +6,10 @@ use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 use super::server::elements;
-use super::state::{self, Kinds, etcd, tokens, web};
+use super::state::{self, Kinds, etcd, history, tokens, web};
 use super::{Release, flush};
 use crate::machine::run_ok;
-use crate::{Builder, Cluster, Node, Process, Programs, WallClock, eventually, text};
+use crate::{Builder, Cluster, Finished, Node, Process, Programs, WallClock, eventually, text};
 
 /// The back ends that have a data directory and a backup each.
 pub const BACKENDS: [&str; 4] = ["memory", "ordered", "disk", "redis"];
@@ -44,6 +44,15 @@ const ADMINISTRATION: [&[&str]; 2] = [
         "token create --ttl 300d",
         "exec WARLOCK PRIORITY 1 7",
     ],
+];
+
+/// What the operator does for each part after that, from feature version 6 on. `%` stands for the
+/// name of the part. The user comes back, and its first certificate stays revoked.
+const REVOCATION: [&str; 4] = [
+    "exec ACL SETUSER %-returned on +@connection +acl|whoami",
+    "cert issue %-returned --out %-revoked.credentials",
+    "exec ACL DELUSER %-returned",
+    "exec ACL SETUSER %-returned on +@connection +acl|whoami",
 ];
 
 /// The settings of a cluster that writes or opens a recorded directory.
@@ -120,6 +129,9 @@ pub fn cluster_contents(node: &Node, kinds: Kinds) -> Vec<String> {
         lines.push(etcd::history(&mut client, part));
         lines.push(format!("reads with the tokens of {part}: {:?}", tokens::statuses(node, part)));
     }
+    for part in PARTS.into_iter().filter(|_| kinds.has_version_6()) {
+        lines.push(history::describe(&mut client, part));
+    }
     lines
 }
 
@@ -141,13 +153,19 @@ pub fn return_to_recording(node: &mut Node) -> WallClock {
 /// If it fails.
 #[track_caller]
 pub fn admin(programs: &Programs, clock: &WallClock, node: &Node, line: &str) -> String {
+    let finished = run_admin(programs, clock, node, line);
+    assert_eq!(finished.code, Some(0), "{line}: {}", finished.log);
+    finished.log
+}
+
+/// Runs `warlock-admin` like [`admin`], for a command that may fail.
+#[must_use]
+pub fn run_admin(programs: &Programs, clock: &WallClock, node: &Node, line: &str) -> Finished {
     let wrapper = clock.environment();
     let mut command = Command::new(&wrapper[0]);
     command.args(&wrapper[1..]).arg(&programs.admin).args(["--addr", &node.client.to_string()]);
     let directory = home(node).join("operator");
-    let finished = Process::run(command.args(line.split(' ')).current_dir(directory));
-    assert_eq!(finished.code, Some(0), "{line}: {}", finished.log);
-    finished.log
+    Process::run(command.args(line.split(' ')).current_dir(directory))
 }
 
 /// Writes `data/` of a release with its own programs.
@@ -204,9 +222,15 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
             admin(programs, &clock, node, &deploy);
             web::fill(node, part, kinds);
         }
+        if kinds.has_version_6() {
+            edit_and_restore_setting(node);
+        }
         state::fill(node, part, kinds);
         for line in administration.iter().filter(|_| kinds.has_version_2()) {
             admin(programs, &clock, node, line);
+        }
+        for line in REVOCATION.iter().filter(|_| kinds.has_version_6()) {
+            admin(programs, &clock, node, &line.replace('%', part));
         }
         if kinds.has_version_3() {
             tokens::fill(node, part);
@@ -238,6 +262,20 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
     fs::write(operator.join("date"), date).expect("a file can be written");
     fs::rename(operator, staged.join("operator")).expect("a directory can be moved");
     pack(release, backend, &staged, &["data", "backup", "operator"]);
+}
+
+/// Leaves the marks of two edits in the state, and the settings file as it was.
+fn edit_and_restore_setting(node: &Node) {
+    let original = fs::read_to_string(&node.settings).expect("the node has settings");
+    let edited = format!("cluster.keyspace_events = \"Kg\"\n{original}");
+    for (text, events) in [(edited, "gK"), (original, "")] {
+        fs::write(&node.settings, text).expect("a file can be written");
+        node.reload();
+        eventually("the edit is applied", || {
+            let reply = node.connect().text(&["CONFIG", "GET", "notify-keyspace-events"]);
+            (reply == format!("[notify-keyspace-events {events}]")).then_some(()).ok_or(reply)
+        });
+    }
 }
 
 /// Returns the cluster, and the clock of its first node.

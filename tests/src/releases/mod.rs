@@ -49,7 +49,7 @@ impl Release {
     /// The newest release.
     #[must_use]
     pub fn last() -> Self {
-        Self::at("4dc6109c")
+        Self::at("ac8e5d62")
     }
 
     /// The releases that support this feature version.
@@ -89,6 +89,7 @@ impl Release {
             "585a555a" => Some(3),
             "4d77d2ff" => Some(4),
             "4dc6109c" => Some(5),
+            "ac8e5d62" => Some(6),
             commit => panic!("add {commit} to Release::feature_version"),
         }
     }

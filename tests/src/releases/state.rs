@@ -2,6 +2,7 @@
 
 mod compact;
 pub(super) mod etcd;
+pub(super) mod history;
 mod objects;
 mod tenants;
 pub mod tokens;
@@ -83,6 +84,11 @@ const VERSION_3_COMMANDS: &str = "CONFIG SET etcd-history-bytes 9mb";
 /// Commands of feature version 5, for every back end.
 const VERSION_5_COMMANDS: &str = "CONFIG SET clock-free-reads yes";
 
+/// Commands of feature version 6, for every back end.
+const VERSION_6_COMMANDS: &str = "
+    CONFIG SET clock-free-reads no; LOCK.ACQUIRE %:permits two PX LONG PERMITS 2
+    LOCK.ACQUIRE %:forced holder PX LONG; LOCK.FORCE %:forced hangs";
+
 /// Selects the kinds of state that are written and described.
 #[derive(Clone, Copy, Debug)]
 pub struct Kinds {
@@ -124,6 +130,12 @@ impl Kinds {
         self.feature_version >= 5
     }
 
+    /// Whether there are edits of settings, a lock history, and deletions that revoke certificates.
+    #[must_use]
+    pub const fn has_version_6(self) -> bool {
+        self.feature_version >= 6
+    }
+
     /// Whether there are quotas.
     #[must_use]
     pub const fn has_quotas(self) -> bool {
@@ -152,6 +164,7 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
         kinds.has_feeds().then_some(VERSION_2_NATIVE_COMMANDS),
         kinds.has_version_3().then_some(VERSION_3_COMMANDS),
         kinds.has_version_5().then_some(VERSION_5_COMMANDS),
+        kinds.has_version_6().then_some(VERSION_6_COMMANDS),
     ];
     for command in scripts.iter().flatten().flat_map(|script| script.split([';', '\n'])) {
         let word = |word| match word {

@@ -20,13 +20,14 @@ const HEADER: &str = "# Written by warlock-admin init or join.";
 const SHIPPED: &str = include_str!("../../../../config/warlock.toml");
 
 /// The SHA-256 of the settings files that earlier releases have shipped.
-const SHIPPED_EARLIER: [&str; 6] = [
+const SHIPPED_EARLIER: [&str; 7] = [
     "b9c9f00d86566a82782ef3449c1b13efcceb4102e27513d44989049d0783397e",
     "715780595e9784d6948ab06b6065c7efc6869b99a71f507becd0380f5fe43dfd",
     "f834eb29b7aa7a7260fcfc2b1a899a6f1041e21a18e2c0226b34c8f79ed7111a",
     "dfc5decbe33373deaa1c941633fac35268bb28d870a8d01b0b8edcd537e37618",
     "9c5970bec7d3c94c3ea509cba5cebc7f77e98e53d1fb8515d066c5bc6d4bc997",
     "998c4c4e2671916df5bef0f97fe30538652da7e1c14d3b80680cd7303179e5f1",
+    "bc2c2780fbad7a2017b92ee1547c4febc24e99c081f38c1dbdfd12fdc1700564",
 ];
 
 /// What the commands choose for a node.
