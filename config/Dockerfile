@@ -1,5 +1,5 @@
 # From a package, as for a release:
-#   scripts/package && docker build --file config/Dockerfile --tag warlock:0.6.0 target/debian
+#   scripts/package && docker build --file config/Dockerfile --tag warlock:0.7.0 target/debian
 # From source, as compose.yaml does:
 #   docker build --file config/Dockerfile --build-arg BUILDER=rust:1.100-bookworm --tag warlock .
 #

@@ -55,7 +55,7 @@ spec:
                 - backup
                 - /backups
                 - --keep=14
-              image: warlock:0.6.0
+              image: warlock:0.7.0
               securityContext:
                 allowPrivilegeEscalation: false
                 capabilities:

@@ -132,7 +132,7 @@ spec:
             topologyKey: kubernetes.io/hostname
       containers:
         - name: warlockd
-          image: warlock:0.6.0
+          image: warlock:0.7.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -228,7 +228,7 @@ spec:
       containers:
         - name: setup
           command: [warlock-admin, kubernetes, warlock]
-          image: warlock:0.6.0
+          image: warlock:0.7.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

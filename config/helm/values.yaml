@@ -1,5 +1,5 @@
 # docs/operating/kubernetes.md explains these values.
-image: warlock:0.6.0
+image: warlock:0.7.0
 # Always, IfNotPresent or Never. Empty for the default of Kubernetes.
 imagePullPolicy: ""
 # Names of Secrets, as NAME or {name: NAME}. Those of global.imagePullSecrets are added.

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>warlock</groupId>
   <artifactId>warlock-client</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <description>Fair, fenced locks and leader election on a Warlock cluster</description>
   <licenses>
     <license>

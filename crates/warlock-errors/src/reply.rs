@@ -11,15 +11,6 @@ const PHRASES: &[(&str, ErrorCode)] = &[
     ("a newer feature version", ErrorCode::FeatureNotEnabled),
 ];
 
-/// What nodes of 0.5.0 say in place of the codes of these states.
-const RELEASED_STATES: &[(&str, ErrorCode)] = &[
-    ("closed until it has founded or joined", ErrorCode::NoClusterYet),
-    ("`warlock-admin token create`", ErrorCode::TokenRefused),
-    ("this node serves no applications, because it is the only voter", ErrorCode::Misplaced),
-    ("it is a copy of a node that still runs", ErrorCode::CopiedNode),
-    ("was removed from the cluster", ErrorCode::NodeRemoved),
-];
-
 /// Splits an error reply into its prefix, its message and the code in brackets that ends the
 /// refusal of an operator command: `REFUSED n9 is no member [not-a-member]`.
 #[must_use]
@@ -46,7 +37,6 @@ impl ErrorCode {
     pub fn is_reported_in(self, message: &str) -> bool {
         let mut codes = message.split('[').skip(1).filter_map(|it| Some(it.split_once(']')?.0));
         codes.any(|code| code == self.code())
-            || RELEASED_STATES.iter().any(|(text, it)| *it == self && message.contains(text))
     }
 
     /// The most specific code of an error reply, given without its `-`. A code of a later version
@@ -134,7 +124,7 @@ mod tests {
     fn a_state_is_known_by_its_code_in_any_words() {
         assert!(ErrorCode::Misplaced.is_reported_in("n1: LOADING elsewhere [misplaced]; n2: down"));
         assert!(!ErrorCode::Misplaced.is_reported_in("misplaced] at [::1]:1 [copied-node]"));
-        assert!(ErrorCode::NodeRemoved.is_reported_in("this node was removed from the cluster"));
+        assert!(!ErrorCode::NodeRemoved.is_reported_in("this node was removed from the cluster"));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use warlock_paxos::{
     Acceptor, Ballot, Boot, FeatureVersion, Instant, Leader, Message, NodeId, NodeState, Notice,
     PValue, Record, Replica, Slot, SnapshotChunk, Timing,
 };
-use warlock_store::{FEATURE_FLOOR, Feature};
+use warlock_store::FEATURE_FLOOR;
 
 use crate::api::notes::Note;
 use crate::api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
@@ -93,9 +93,6 @@ pub fn assemble(
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
     let mut leader = Leader::new(node, membership.clone(), timing, states.leader, now);
     leader.set_feature_floor(FeatureVersion::new(FEATURE_FLOOR));
-    if shared.store.has(Feature::CountedOutages) {
-        leader.count_unconfirmed_outages();
-    }
     if options.support.is_manual {
         leader.upgrade_manually();
     }

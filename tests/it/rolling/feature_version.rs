@@ -129,29 +129,22 @@ fn finish_needs_every_member() {
 }
 
 #[test]
-fn reads_keep_their_proof_until_the_version_rises() {
-    let setting = |node: &Node| node.connect().text(&["CONFIG", "GET", "clock-free-reads"]);
-    let proof = |node: &Node| New.json(node, &["status"])["reads"].take();
-    for (chosen, before, after) in [("no", "lease", "auto"), ("yes", "log", "yes")] {
-        let mut cluster = old_cluster("memory").start();
-        (1..=2).for_each(|id| restart_as(&mut cluster, id, New));
-        cluster.make_master(1);
+fn both_releases_read_with_the_chosen_proof() {
+    let mut cluster = old_cluster("memory").start();
+    restart_as(&mut cluster, 1, New);
+    for (master, chosen, proof) in [(1, "yes", "quorum"), (2, "yes", "quorum"), (1, "no", "lease")]
+    {
+        cluster.make_master(master);
         cluster.node(2).connect().ok(&["CONFIG", "SET", "clock-free-reads", chosen]);
-        cluster.node(3).connect().ok(&["SET", "key", "value"]);
+        let value = format!("{master}{chosen}");
+        cluster.node(3).connect().ok(&["SET", "key", &value]);
         for node in &cluster.nodes {
-            assert_eq!(node.connect().text(&["GET", "key"]), "value");
-            assert_eq!(setting(node), format!("[clock-free-reads {chosen}]"));
+            assert_eq!(node.connect().text(&["GET", "key"]), value);
         }
-        assert_eq!(proof(cluster.node(1)), before);
-
-        restart_as(&mut cluster, 3, New);
-        await_feature_version(&cluster, &[1, 2, 3], NEWEST);
-        assert_eq!(setting(cluster.node(3)), format!("[clock-free-reads {after}]"));
-        for (value, expected) in [("yes", "quorum"), ("no", "lease")] {
-            cluster.node(1).connect().ok(&["CONFIG", "SET", "clock-free-reads", value]);
-            assert_eq!(setting(cluster.node(2)), format!("[clock-free-reads {value}]"));
-            assert_eq!(proof(cluster.node(1)), expected);
-        }
+        eventually("the status shows the proof", || {
+            let status = New.json(cluster.node(master), &["status"]);
+            (status["reads"] == proof).then_some(()).ok_or_else(|| status.to_string())
+        });
     }
 }
 

@@ -20,7 +20,8 @@ fn await_version(node: &Node, version: u32) {
 #[test]
 fn the_first_upgraded_voter_raises_an_older_version_to_the_floor() {
     needs!(Root, "ip");
-    for (commit, held_at) in [("beb6d3f", 1), ("4d77d2ff", 4)] {
+    // The last release raises older data to its own floor.
+    for commit in ["beb6d3f", "4dc6109c"] {
         let (mut cluster, _) = crash::unpack(&Release::at(commit), Backends::Mixed);
         for node in &mut cluster.nodes {
             node.install(&Old.programs(), MANUAL_UPGRADE);
@@ -28,12 +29,12 @@ fn the_first_upgraded_voter_raises_an_older_version_to_the_floor() {
         }
         cluster.await_ready();
         cluster.await_company();
-        await_version(cluster.node(1), held_at);
+        cluster.nodes.iter().for_each(|node| await_version(node, OLD - 1));
         let token = cluster.node(1).connect().text(&["LOCK.ACQUIRE", "job", "a", "PX", "3600000"]);
 
         let first = cluster.follower();
         restart_as(&mut cluster, first, Manual);
-        cluster.node(first).await_log("no node can go back to a release before 0.5.0");
+        cluster.node(first).await_log("no node can go back to a release before 0.6.0");
         cluster.nodes.iter().for_each(|node| await_version(node, OLD));
         cluster.node(first).connect().ok(&["LOCK.CHECK", "job", &token]);
 

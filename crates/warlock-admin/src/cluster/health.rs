@@ -309,7 +309,8 @@ mod tests {
             })
         };
         let nodes: Vec<_> = (1..=3).map(node).collect();
-        let status = json!({ "cluster": "test", "view": 1, "master": 1, "nodes": nodes });
+        let status =
+            json!({ "cluster": "test", "view": 1, "master": 1, "reads": "lease", "nodes": nodes });
         serde_json::from_value(status).unwrap()
     }
 

@@ -32,9 +32,8 @@ pub(crate) struct Status {
     /// Whether the node that replied has a gateway.
     #[serde(default, skip_serializing)]
     pub(crate) has_gateway: bool,
-    /// What reads on the master rest on: `lease`, `quorum` or `log`. Release 0.5.0 does not say.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) reads: Option<String>,
+    /// What reads on the master rest on: `lease` or `quorum`.
+    pub(crate) reads: String,
     /// Of the node that replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rollback: Option<RollbackStatus>,

@@ -215,7 +215,8 @@ mod tests {
             node
         };
         let nodes = Vec::from_iter((1..).zip(nodes).map(node));
-        let status = json!({ "cluster": "c", "view": 1, "master": 1, "nodes": nodes });
+        let status =
+            json!({ "cluster": "c", "view": 1, "master": 1, "reads": "lease", "nodes": nodes });
         serde_json::from_value(status).unwrap()
     }
 

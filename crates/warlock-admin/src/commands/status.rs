@@ -72,7 +72,7 @@ pub(super) async fn status(
     let mut text = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
     text.push_str(&render(&table));
     text.push_str(&placement::summary(status));
-    text.extend(status.reads.as_deref().and_then(reads_summary));
+    text.extend(reads_summary(&status.reads));
     text.extend(status.memory.as_ref().map(memory_summary));
     text.extend(status.etcd.and_then(etcd_summary));
     text.extend(rollback_summary(nodes));
@@ -92,7 +92,6 @@ fn reads_summary(proof: &str) -> Option<&'static str> {
     Some(match proof {
         "lease" => "\nreads: the master answers under its lease, and trusts its clock\n",
         "quorum" => "\nreads: a majority confirms them, so the master trusts no clock\n",
-        "log" => "\nreads: the log confirms them, so the master trusts no clock\n",
         _ => return None,
     })
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::node::Node;
 
-const STATUS: &str = r#"{"cluster":"test","view":1,"master":2,"nodes":[
+const STATUS: &str = r#"{"cluster":"test","view":1,"master":2,"reads":"lease","nodes":[
     {"id":1,"addr":"127.0.0.1:1","peer":"10.0.0.1:7379","role":"follower","state":"up",
      "applied":120,"lag":1,"backend":"disk","version":"0.1.0","later":true},
     {"id":2,"addr":"127.0.0.2:1","peer":"10.0.0.2:7379","role":"master","state":"up",
@@ -151,13 +151,14 @@ fn status_json_is_one_object_whatever_newer_nodes_add() {
     expected["health"] = json!("degraded");
     expected["verdict"] = status["verdict"].clone();
     assert_eq!(status, expected);
-    assert!(text.contains(r#","cluster":"test","view":1,"master":2,"nodes":[{"id":1,"#), "{text}");
+    let keys = r#","cluster":"test","view":1,"master":2,"reads":"lease","nodes":[{"id":1,"#;
+    assert!(text.contains(keys), "{text}");
 }
 
 #[test]
 fn status_says_why_the_node_cannot_serve() {
     let text = r#"{"cluster":"test","view":1,"master":null,"unready":"no master: electing one",
-        "nodes":[]}"#;
+        "reads":"lease","nodes":[]}"#;
     let text = &text.replace("\n        ", "");
     let node = member(1, text);
     let people = printed(&run(&format!("--addr {} status", node.address)), 7);
@@ -350,7 +351,10 @@ fn a_change_is_repeated_for_a_newer_view_by_the_code_of_the_refusal() {
 fn source(part: &str) -> Node {
     node(&[
         ("WARLOCK MEMBERSHIP", &bulk(r#"{"node":1,"view":1,"transitional":false,"members":[]}"#)),
-        ("WARLOCK STATUS", &bulk(r#"{"cluster":"test","view":1,"master":1,"nodes":[]}"#)),
+        (
+            "WARLOCK STATUS",
+            &bulk(r#"{"cluster":"test","view":1,"master":1,"reads":"lease","nodes":[]}"#),
+        ),
         ("WARLOCK READY", "+OK\r\n"),
         ("WARLOCK BACKUP", &bulk(r#"{"node":1,"slot":5,"bytes":3,"part_bytes":3}"#)),
         ("WARLOCK BACKUP 5 0", part),

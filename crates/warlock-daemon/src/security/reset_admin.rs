@@ -128,7 +128,7 @@ impl Requests {
 fn act(command: &str, request: &str, users: &Users) -> Option<Act> {
     let mut words = request.split(' ');
     let (name, hash) = words.next().zip(words.next())?;
-    // The command of release 0.2.0 names no time.
+    // The request of `init` and `join` names no time, because it revokes no certificate.
     let revocation = words.next().and_then(|it| Some(users.revocation(name, it.parse().ok()?)));
     let id = hex::encode(&Sha256::digest(hash)[..8]);
     let reset = UsersChange::Set { name: name.to_owned(), rules: vec![b"reset".to_vec()] };

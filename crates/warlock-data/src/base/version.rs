@@ -5,11 +5,11 @@
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
-pub const FEATURE_VERSION: u32 = 6;
+pub const FEATURE_VERSION: u32 = 7;
 
 /// The oldest feature version under which a node serves, and that its peers must support. The state
 /// machine replays all versions, and a master raises an older one to this.
-pub const FEATURE_FLOOR: u32 = 5;
+pub const FEATURE_FLOOR: u32 = 6;
 
 /// A feature version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -125,7 +125,7 @@ export function locksPage(page) {
 
 /**
  * A name and its contenders, the holder first: lease, revision, milliseconds to live, and owner.
- * @typedef {[import('../lib/bytes.js').Text, [string, number, number, string?][]]} EtcdLock
+ * @typedef {[import('../lib/bytes.js').Text, [string, number, number, string][]]} EtcdLock
  */
 
 /**
@@ -135,9 +135,7 @@ export function locksPage(page) {
 async function loadEtcd(filter) {
   if (!cluster.overview?.etcd?.leases) return [];
   const pattern = filter ? patternOf(filter) : '*';
-  const words = ['ETCD.LEASE_RO', 'LOCKS', pattern, 'COUNT', ROWS + 1];
-  // Feature version 5 does not know the option.
-  return (await readUnlessDenied([...words, 'WITHOWNERS'])) ?? readUnlessDenied(words);
+  return readUnlessDenied(['ETCD.LEASE_RO', 'LOCKS', pattern, 'COUNT', ROWS + 1, 'WITHOWNERS']);
 }
 
 /** @param {EtcdLock[] | undefined} locks */
@@ -150,7 +148,7 @@ function ofEtcd(locks) {
       key: toUrl(lock),
       cells: [
         link(address('locks', lock), name(lock)),
-        name(owner ?? `lease ${lease}`),
+        name(owner),
         count(revision),
         duration(ttl),
         waiters.length > 0 ? counted(waiters.length, 'waiter') : muted('none'),

@@ -1,7 +1,7 @@
 //! What a linearizable read on this node rests on.
 
 use serde::Serialize;
-use warlock_store::{ClockFreeReads, Feature, Reader};
+use warlock_store::{ClockFreeReads, Reader};
 
 /// The proof that a node's state has every acknowledged write. Its JSON form is a public interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -11,18 +11,15 @@ pub(crate) enum ReadProof {
     Lease,
     /// The answers of a quorum, from memory (L7).
     Quorum,
-    /// An empty entry in the log. It stands in for `Quorum` until every member supports that.
-    Log,
 }
 
 impl ReadProof {
     /// The proof for a read that asks other nodes.
     #[inline]
     pub(crate) fn of_request(store: &Reader) -> Self {
-        match (store.clock_free_reads(), store.has(Feature::ConfirmedReads)) {
-            (ClockFreeReads::No, _) | (ClockFreeReads::Auto, false) => Self::Lease,
-            (ClockFreeReads::Yes, false) => Self::Log,
-            (ClockFreeReads::Yes | ClockFreeReads::Auto, true) => Self::Quorum,
+        match store.clock_free_reads() {
+            ClockFreeReads::No => Self::Lease,
+            ClockFreeReads::Yes | ClockFreeReads::Auto => Self::Quorum,
         }
     }
 
@@ -38,23 +35,18 @@ impl ReadProof {
 mod tests {
     use warlock_store::conformance::Replica;
     use warlock_store::entry::{Head, Kind};
-    use warlock_store::{Directive, FEATURE_FLOOR, FEATURE_VERSION, Settings};
+    use warlock_store::{Directive, Settings};
 
-    use super::ReadProof::{self, Lease, Log, Quorum};
+    use super::ReadProof::{self, Lease, Quorum};
 
     #[test]
     fn only_a_master_whose_clock_cannot_stop_trusts_its_lease_by_default() {
         // On a physical master, on a virtual one, and on a follower.
-        for (version, value, expected) in [
-            (FEATURE_VERSION, "auto", [Lease, Quorum, Quorum]),
-            (FEATURE_VERSION, "yes", [Quorum; 3]),
-            (FEATURE_VERSION, "no", [Lease; 3]),
-            (FEATURE_FLOOR, "auto", [Lease; 3]),
-            (FEATURE_FLOOR, "yes", [Log; 3]),
-        ] {
+        for (value, expected) in
+            [("auto", [Lease, Quorum, Quorum]), ("yes", [Quorum; 3]), ("no", [Lease; 3])]
+        {
             let (mut replica, mut settings) =
                 (Replica::new(warlock_store::new(1)), Settings::default());
-            replica.applier.request_feature_version(version);
             settings.set("clock-free-reads", value.as_bytes()).unwrap();
             let change = settings.encode(["clock-free-reads"].into_iter());
             replica.apply_entry(Head::of(Kind::Directive), &Directive::Configure(&change).words());

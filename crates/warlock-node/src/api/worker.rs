@@ -40,8 +40,6 @@ pub struct Chunk {
     pub remarks: Remarks,
     /// Those of its entries that have needed one.
     pub permits: Vec<Permit>,
-    /// The worker's ticket for reads that are linearizable once this chunk is applied.
-    pub read_ticket: Option<u64>,
 }
 
 impl Chunk {
@@ -57,11 +55,6 @@ impl Chunk {
         let (mut chunk, head) = (Self::default(), Head { arrival, ..Head::of(Kind::Directive) });
         entry::encode(head, Directive::Drop(&[]).words().into_iter(), &mut chunk.entries);
         chunk
-    }
-
-    /// The answer to its [`Self::read_ticket`], and the worker to get it.
-    pub(crate) fn read_answer(&self, allowed: bool) -> Option<(usize, Answer)> {
-        self.read_ticket.map(|ticket| (self.worker, Answer::Indexed { ticket, allowed }))
     }
 }
 

@@ -2,9 +2,7 @@
 
 use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, Slot, Span};
 use warlock_store::entry::Entries;
-use warlock_store::{
-    Applier, Feature, Forecast, NAME_LENGTH, Pending, Reader, Remote, Replaced, Restored,
-};
+use warlock_store::{Applier, Forecast, NAME_LENGTH, Pending, Reader, Remote, Replaced, Restored};
 use warlock_wal::SnapshotMeta;
 
 use crate::apply::machine::timesheet::Timesheet;
@@ -53,8 +51,6 @@ pub(crate) struct BatchRunner {
     slow_until: Option<Instant>,
     /// The earliest expiry of a key, as last reported to the leader.
     expiry: Option<u64>,
-    /// The leader knows that the feature version in force counts outages.
-    counts_outages: bool,
     /// After the last batch there were locks or sessions.
     has_leases: bool,
     /// The log on disk ends here, and is still being applied.
@@ -83,7 +79,6 @@ impl BatchRunner {
             long_batch,
             slow_until: None,
             expiry: None,
-            counts_outages: false,
             has_leases: false,
             replay_end: None,
             recovered: None,
@@ -251,11 +246,6 @@ impl BatchRunner {
     /// Since when another thread has the state machine.
     pub(crate) const fn busy_since(&self) -> Option<Instant> {
         self.busy_since
-    }
-
-    /// Whether the feature version in force counts outages, the first time that it does.
-    pub(crate) fn begins_to_count_outages(&mut self, store: &Reader) -> bool {
-        store.has(Feature::CountedOutages) && !std::mem::replace(&mut self.counts_outages, true)
     }
 
     pub(crate) const fn supported(&self) -> FeatureVersion {

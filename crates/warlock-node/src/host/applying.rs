@@ -58,7 +58,6 @@ impl Host {
             out.push(Effect::Fatal(Fatal::Engine(error.to_string())));
         }
         answer_all(machine.answers(), out);
-        answer_all(decided.chunks.iter().filter_map(|chunk| chunk.read_answer(true)), out);
         if machine.is_repeating {
             machine.timesheet().totals.clear();
             machine.timesheet().slow.clear();
@@ -220,9 +219,6 @@ impl Host {
 
     /// Tells the leader what its log clock needs to know of the state.
     fn report_expiry(&mut self, out: &mut Vec<Effect>) {
-        if self.runner.begins_to_count_outages(&self.shared.store) {
-            out.push(Effect::Leader(ToLeader::CountOutages));
-        }
         out.extend(self.runner.changed_expiry().map(|it| Effect::Leader(ToLeader::Expiry(it))));
     }
 }

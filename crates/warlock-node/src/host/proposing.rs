@@ -70,12 +70,6 @@ impl Proposing {
         count(&self.shared.counters.reads_confirmed, (!is_leased).into());
         let (proof, deadline) =
             (ReadProof::of_request(&self.shared.store), now.after(self.proposer.timeout()));
-        if proof == ReadProof::Log {
-            // An entry that is submitted after the reads have arrived follows every write that was
-            // acknowledged before.
-            let chunk = Chunk { worker, read_ticket: Some(ticket), ..Chunk::nudge(None) };
-            return self.submit(now, chunk, out);
-        }
         let is_confirmed = proof == ReadProof::Quorum && !is_leased;
         let ticket = self.reads.open(OpenRead { worker, ticket, is_leased, is_confirmed });
         out.push(Effect::Replica(match is_confirmed {
@@ -121,7 +115,7 @@ impl Proposing {
         };
         let chunk = self.proposer.resolve(ticket);
         self.liveness.note_failure(&chunk);
-        answer_all(refusal(&chunk, error).or(chunk.read_answer(false)), out);
+        answer_all(refusal(&chunk, error), out);
         self.resumer.note_resolved(ticket);
         self.uploads.failed(ticket);
         match fate {

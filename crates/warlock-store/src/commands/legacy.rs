@@ -130,6 +130,15 @@ static EARLIER: &[Differences] = &[
         lengths: &[],
         summaries: &[],
     },
+    // Release 0.6.0.
+    Differences {
+        version: 6,
+        missing_commands: &[],
+        missing_directives: &[],
+        missing_settings: &[],
+        lengths: &[],
+        summaries: &[],
+    },
 ];
 
 /// What a feature version makes of the names of commands, directives and settings.

@@ -31,6 +31,8 @@ fn survivors(backend: usize, version: u32, is_confirmed: bool, later_ms: u64) ->
         true => replica.applier.note_new_master(),
         false => replica.applier.note_unconfirmed_outage(),
     }
+    // The first batch of a master requests at least the floor.
+    replica.applier.request_feature_version(version.max(FEATURE_FLOOR));
     pass(&mut replica, HOUR_MS);
     replica.applier.assert_counts();
     let chunks = Vec::from_iter(replica.applier.snapshot());
@@ -53,7 +55,14 @@ fn locks_and_sessions_get_exactly_an_unconfirmed_outage_back() {
 }
 
 #[test]
+fn locks_of_an_older_release_get_the_outage_of_its_upgrade_back() {
+    for version in 1..FEATURE_FLOOR {
+        assert_eq!(survivors(0, version, false, 5900), [false, true, true], "version {version}");
+    }
+}
+
+#[test]
 fn a_confirmed_outage_counts_against_everything() {
     assert_eq!(survivors(0, FEATURE_VERSION, true, 2000), [false; 3]);
-    assert_eq!(survivors(0, FEATURE_FLOOR, true, 2000), [false; 3]);
+    assert_eq!(survivors(0, 5, true, 2000), [false; 3]);
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde_json::json;
-use warlock_client::{Client, Command, Error, Value};
+use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
 
 use crate::cluster::query::describe;
@@ -24,22 +24,13 @@ pub(super) struct Contender {
     /// The revision that has created its key.
     pub(super) revision: i64,
     pub(super) ttl_ms: u64,
-    /// Its lease, user, address and candidate. Feature version 5 does not tell them.
-    owner: Option<String>,
-}
-
-impl Contender {
-    pub(super) fn shown(&self) -> String {
-        self.owner.clone().unwrap_or_else(|| format!("lease {}", self.lease))
-    }
+    /// Its lease, user, address and candidate.
+    pub(super) owner: String,
 }
 
 pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
-    let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern]);
-    let locks: Vec<Value> = match client.query(&command.clone().arg("WITHOWNERS")).await {
-        Err(Error::Server(text)) if text.starts_with("ERR ") => client.query(&command).await?,
-        locks => locks?,
-    };
+    let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern, "WITHOWNERS"]);
+    let locks: Vec<Value> = client.query(&command).await?;
     locks.iter().map(|it| lock(it).ok_or_else(|| Failure::unexpected("ETCD.LEASE_RO"))).collect()
 }
 
@@ -77,15 +68,11 @@ fn lock(reply: &Value) -> Option<EtcdLock> {
 
 fn contender(reply: &Value) -> Option<Contender> {
     let Value::Array(fields) = reply else { return None };
-    let [Value::Bulk(lease), Value::Integer(revision), Value::Integer(ttl_ms), rest @ ..] =
+    let [Value::Bulk(lease), Value::Integer(revision), Value::Integer(ttl_ms), Value::Bulk(owner)] =
         &fields[..]
     else {
         return None;
     };
-    let lease = String::from_utf8_lossy(lease).into();
-    let owner = match rest {
-        [Value::Bulk(owner)] => Some(String::from_utf8_lossy(owner).into()),
-        _ => None,
-    };
+    let [lease, owner] = [lease, owner].map(|it| String::from_utf8_lossy(it).into());
     Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs(), owner })
 }

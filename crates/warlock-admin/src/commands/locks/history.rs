@@ -69,7 +69,7 @@ async fn gather(client: &Client, command: &Command, output: &Output) -> Result<A
             }
         };
     }
-    merged.map_err(|it| it.advise("Upgrade the nodes: those before 0.6.0 keep no lock history."))
+    merged
 }
 
 /// A client of each member.

@@ -134,7 +134,7 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
                 printable(&lock.name),
                 if place == 0 { "holds" } else { "waits" }.to_owned(),
                 "etcd".to_owned(),
-                printable(&contender.shown()),
+                printable(&contender.owner),
                 if place == 0 { contender.revision.to_string() } else { "-".to_owned() },
                 "-".to_owned(),
                 time(Duration::from_millis(contender.ttl_ms)),

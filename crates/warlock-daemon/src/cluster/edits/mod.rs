@@ -16,7 +16,6 @@ use warlock_node::access::openness::Exposure;
 use warlock_node::{Fatal, Shared};
 use warlock_paxos::NodeId;
 use warlock_settings::Settings;
-use warlock_store::Feature;
 use warlock_store::access::{Act, Change, Declarations, Edit, Ports};
 use warlock_wal::AnchoredPath;
 
@@ -263,7 +262,7 @@ impl EditKeeper {
     /// What `init --restore` needs in order to serve what this node serves.
     fn port_changes(&self, shared: &Shared) -> Vec<Change> {
         let Settings { node_id, client, peer, http, gateway, etcd, .. } = &self.settings;
-        if !peer.is_enrolled || !shared.store.has(Feature::Declarations) {
+        if !peer.is_enrolled {
             return Vec::new();
         }
         let own = Ports {

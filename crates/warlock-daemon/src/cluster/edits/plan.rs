@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use warlock_node::Shared;
 use warlock_node::access::openness::{Exposure, Openness};
+use warlock_store::Settings;
 use warlock_store::access::{Access, Account, Change, Declarations, Edit};
 use warlock_store::entry::User;
-use warlock_store::{Feature, Settings};
 
 use super::declared::{ABSENT, Declared, PASSWORD, PROTECTED, USER, digest, protection};
 use super::record::Record;
@@ -31,8 +31,7 @@ const PASSWORD_REMOVED: &str = "security.password is no longer set, and the clus
 pub(super) struct Cluster {
     pub(super) access: Arc<Access>,
     pub(super) settings: Settings,
-    /// `None` before the feature version that has them.
-    pub(super) declarations: Option<Arc<Declarations>>,
+    pub(super) declarations: Arc<Declarations>,
     /// The audit trail shows that an operator has turned protected mode off.
     pub(super) was_opened: bool,
     pub(super) exposure: Exposure,
@@ -58,7 +57,7 @@ impl Cluster {
             text.contains("protected-mode no") || text.contains("protected-mode off")
         };
         // The history comes first: an act publishes it after its changes.
-        let declarations = store.has(Feature::Declarations).then(|| security.declarations());
+        let declarations = security.declarations();
         Self {
             declarations,
             access: store.access(),
@@ -142,7 +141,7 @@ pub(super) fn plan(
     founded: &Declared,
     cluster: &Cluster,
 ) -> Plan {
-    let mut next = Record::of(declared, cluster.declarations.as_ref().map_or(0, |it| it.count));
+    let mut next = Record::of(declared, cluster.declarations.count);
     let (mut edited, mut kept) = (differing(declared, record), BTreeSet::new());
     if !matches!(record, Record::Known(..)) {
         if let Some(why) = stricter(declared, record, founded, cluster) {
@@ -171,8 +170,7 @@ pub(super) fn plan(
     if declared.digest(PASSWORD) == ABSENT && cluster.has_password(old_password) {
         return Plan::Refuse(None, PASSWORD_REMOVED.to_owned());
     }
-    // Before feature version 6, each node applies its own edits.
-    let known = cluster.declarations.as_ref().filter(|_| matches!(record, Record::Known(..)));
+    let known = matches!(record, Record::Known(..)).then_some(&cluster.declarations);
     let lacking = |name: &str| declared.change(name, old_password).filter(|it| !cluster.has(it));
     let (mut names, mut changes) = (Vec::new(), Vec::new());
     for name in edited {

@@ -34,7 +34,7 @@ fn password(it: &str) -> Declared {
 /// An open cluster that other machines reach.
 fn cluster() -> Cluster {
     let exposure = Exposure { remote: vec![Port::Clients], ..Exposure::default() };
-    Cluster { declarations: Some(Arc::default()), exposure, ..Cluster::default() }
+    Cluster { exposure, ..Cluster::default() }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other change is planned")]
@@ -47,7 +47,7 @@ fn apply(cluster: &mut Cluster, change: Change) {
             cluster.settings = cluster.settings.clone().changed(&it, |_| true).unwrap();
         }
         Change::Edited(edit) => {
-            assert!(Arc::make_mut(cluster.declarations.as_mut().unwrap()).add(edit));
+            assert!(Arc::make_mut(&mut cluster.declarations).add(edit));
         }
         other => panic!("{other:?}"),
     }
@@ -124,9 +124,8 @@ fn a_later_node_with_the_same_edit_undoes_no_live_change() {
 }
 
 #[test]
-fn an_edit_is_applied_before_the_upgrade_has_finished() {
+fn edits_of_several_settings_are_applied_and_taken_back() {
     let (mut cluster, mut record) = settled(&password("old"));
-    cluster.declarations = None;
     let new = declare(&[ON, ("security.password", "new"), ("cluster.eviction", "allkeys-lru")]);
     start(&new, &mut record, &mut cluster).unwrap();
     assert!(accepts(&cluster, "default", "new") && cluster.access.policy.is_protected);

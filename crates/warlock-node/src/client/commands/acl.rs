@@ -5,7 +5,6 @@ mod names;
 use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
-use warlock_store::Feature;
 use warlock_store::access::{
     Access, Account, Act, CATEGORIES, Change, REVOKED, Selector, UsersChange, without_secrets,
 };
@@ -105,7 +104,6 @@ fn edits_in(users: &Change, is_saved: bool, call: &Call<'_>) -> Vec<Change> {
     let shared = call.node.shared;
     let known = shared.store.security().declarations();
     let edits = shared.secrets().map(|it| it.note_users(users, &known, is_saved));
-    let edits = edits.ok().filter(|_| shared.store.has(Feature::Declarations));
     edits.into_iter().flatten().map(Change::Edited).collect()
 }
 

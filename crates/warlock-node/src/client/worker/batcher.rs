@@ -279,7 +279,6 @@ impl Batcher {
             has_parts,
             whole_bytes: mem::take(&mut self.whole_bytes),
             cancelled: Vec::new(),
-            read_ticket: None,
             permits: mem::take(&mut self.permits),
             remarks: Remarks { peers: mem::take(&mut self.remarks.peers), ..self.remarks },
         };

@@ -45,7 +45,7 @@ pub enum Mismatch {
     Outdated { node: NodeId, program: String, supported: u32, in_force: u32 },
     #[error(
         "{node} runs warlockd {program}, which cannot be in one cluster with this release. To \
-         upgrade from a release before 0.5.0, stop all nodes, and start them all with the new one"
+         upgrade from a release before 0.6.0, stop all nodes, and start them all with the new one"
     )]
     Unsupported { node: NodeId, program: String },
     /// The peer's data directory was rolled back, or runs twice.

@@ -2,7 +2,6 @@
 
 use warlock_node::ToLeader;
 use warlock_paxos::{NodeId, mutant};
-use warlock_store::Feature;
 
 use super::super::World;
 use super::super::clock::TRUE_RATE;
@@ -166,12 +165,10 @@ impl World {
         self.freeze_for(index, longest);
     }
 
-    /// Freezes the master, or else this node, for up to eight leases (L7). A node that has applied
-    /// no batch is spared: it does not know yet that reads need a quorum.
+    /// Freezes the master, or else this node, for up to eight leases (L7).
     fn freeze_master(&mut self, other: NodeIndex) {
         let index = self.serving().filter(|_| self.random.chance(700)).unwrap_or(other);
-        let process = self.nodes[index].process.as_ref();
-        if process.is_some_and(|it| it.shared.store.has(Feature::ConfirmedReads)) {
+        if self.nodes[index].process.is_some() {
             self.freeze_for(index, Self::TIMING.lease().nanos() * 8);
         }
     }
