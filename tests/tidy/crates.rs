@@ -5,7 +5,7 @@ use std::env;
 use std::fs;
 use std::process::Command;
 
-use super::{Findings, required, root};
+use super::{Findings, files, required, root};
 
 /// The core crates: they are deterministic, and know no clock, socket or runtime.
 const CORE_CRATES: &[&str] = &[
@@ -202,6 +202,26 @@ fn the_programs_have_no_code_for_tests() {
     for name in ["conformance", "faulty-disk", "utoipa"] {
         assert!(!features.contains(name), "the default members have {name}");
     }
+}
+
+/// Cargo would never run such a test.
+#[test]
+fn a_library_without_a_test_program_has_no_unit_tests() {
+    let (mut findings, files) = (Findings::default(), files());
+    for manifest in files.iter().filter(|file| file.path.ends_with("/Cargo.toml")) {
+        let text = manifest.text();
+        let library = text.split("\n[").find(|section| section.starts_with("lib]"));
+        if !library.is_some_and(|section| section.lines().any(|line| line == "test = false")) {
+            continue;
+        }
+        let sources = manifest.path.replace("Cargo.toml", "src/");
+        for file in files.iter().filter(|file| file.path.starts_with(&sources)) {
+            if file.text().contains("#[test]") || file.text().contains("cfg(test)") {
+                findings.add(&file.path, "move its tests into the folder tests/ of the crate");
+            }
+        }
+    }
+    findings.assert_none();
 }
 
 #[test]

@@ -115,24 +115,3 @@ impl Phrase {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::{ErrorCode, Phrase};
-
-    #[test]
-    fn a_state_is_known_by_its_code_in_any_words() {
-        assert!(ErrorCode::Misplaced.is_reported_in("n1: LOADING elsewhere [misplaced]; n2: down"));
-        assert!(!ErrorCode::Misplaced.is_reported_in("misplaced] at [::1]:1 [copied-node]"));
-        assert!(!ErrorCode::NodeRemoved.is_reported_in("this node was removed from the cluster"));
-    }
-
-    #[test]
-    fn a_phrase_counts_only_where_releases_put_it() {
-        assert!(Phrase::GivesWay.is_in("this node gives way"));
-        assert!(!Phrase::GivesWay.is_in("this node gives way, and does not serve yet"));
-        assert!(Phrase::TlsRequired.is_in("TLS is required by tls-peers"));
-        assert!(!Phrase::TlsRequired.is_in("wrong cluster: TLS is required"));
-        assert!(Phrase::WrongCluster.is_in("refused: wrong cluster: dev"));
-    }
-}

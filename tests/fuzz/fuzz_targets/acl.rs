@@ -7,8 +7,8 @@ use warlock_store::access::{CommandKind, Selector, Users, UsersChange};
 use warlock_store::conformance::with_request;
 use warlock_store::{authorize, lookup};
 
-// A unit test of the store runs the same function.
-#[path = "../../../crates/warlock-store/src/commands/table/authorize/tests/fuzzed.rs"]
+// A test of the store runs the same function.
+#[path = "../../../crates/warlock-store/tests/store/authorize/fuzzed.rs"]
 mod fuzzed;
 
 fuzz_target!(|data: &[u8]| {

@@ -8,6 +8,7 @@ pub mod dump;
 pub mod elements;
 pub mod fields;
 pub mod hash;
+pub mod hyperloglog;
 pub mod item;
 pub mod list;
 pub mod packed;

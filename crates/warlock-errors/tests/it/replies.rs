@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use warlock_errors::{
-    ErrorCode, REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown, split_reply,
+    ErrorCode, Phrase, REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown, split_reply,
 };
 
 #[test]
@@ -71,4 +71,20 @@ fn errors_of_exactly_once_calls_are_told_apart() {
     assert!(!is_final_unknown("UNKNOWN the command was proposed but not confirmed in time"));
     assert_eq!(expected_serial("SERIAL expected 17 and got 20"), Some(17));
     assert_eq!(expected_serial("ERR expected 17"), None);
+}
+
+#[test]
+fn a_state_is_known_by_its_code_in_any_words() {
+    assert!(ErrorCode::Misplaced.is_reported_in("n1: LOADING elsewhere [misplaced]; n2: down"));
+    assert!(!ErrorCode::Misplaced.is_reported_in("misplaced] at [::1]:1 [copied-node]"));
+    assert!(!ErrorCode::NodeRemoved.is_reported_in("this node was removed from the cluster"));
+}
+
+#[test]
+fn a_phrase_counts_only_where_releases_put_it() {
+    assert!(Phrase::GivesWay.is_in("this node gives way"));
+    assert!(!Phrase::GivesWay.is_in("this node gives way, and does not serve yet"));
+    assert!(Phrase::TlsRequired.is_in("TLS is required by tls-peers"));
+    assert!(!Phrase::TlsRequired.is_in("wrong cluster: TLS is required"));
+    assert!(Phrase::WrongCluster.is_in("refused: wrong cluster: dev"));
 }

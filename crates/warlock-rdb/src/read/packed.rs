@@ -198,19 +198,3 @@ impl<'a> Packed<'a> {
 fn digits(number: i64) -> Cow<'static, [u8]> {
     number.to_string().into_bytes().into()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::{Mode, Packed, Packing};
-    use crate::Budget;
-
-    #[test]
-    fn an_element_of_16383_bytes_has_a_length_of_three() {
-        let bytes = [&b"......\xf0\xfa\x3f\0\0"[..], &[b'a'; 16_378], b"\0\xff\xff\xff"].concat();
-        for mode in [Mode::Lenient, Mode::Strict(&Budget::new(20_000), crate::Formats::Redis7)] {
-            let mut packed = Packed::new(Packing::Listpack, &bytes, mode).unwrap();
-            assert_eq!(packed.element().unwrap().len(), 16_378);
-            assert!(packed.is_at_end());
-        }
-    }
-}

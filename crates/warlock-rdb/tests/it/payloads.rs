@@ -1,6 +1,6 @@
 //! `DUMP` payloads: what is written can be read, and where the two modes differ.
 
-use warlock_rdb::{Budget, Error, Formats, StreamHead, StreamId, write};
+use warlock_rdb::{Budget, Error, Event, Formats, StreamHead, StreamId, write};
 
 use crate::{sealed, show};
 
@@ -93,4 +93,21 @@ fn the_newest_formats_end_with_redis_8_8_and_valkey_9() {
             warlock_rdb::read_dump_strict(&payload, Formats::Redis8, &ample(), &mut |_| Ok(()));
         assert_eq!(read.is_ok(), is_taken, "{version}");
     }
+}
+
+#[test]
+fn an_element_of_16383_bytes_has_a_length_of_three() {
+    let listpack = [&b"......\xf0\xfa\x3f\0\0"[..], &[b'a'; 16_378], b"\0\xff\xff\xff"].concat();
+    let length = u32::try_from(listpack.len()).unwrap().to_be_bytes();
+    let payload = sealed(&[b"\x14\x80", &length, &listpack, b"\x0c\0"]);
+    let mut lengths = Vec::new();
+    let mut note = |event: Event<'_>| {
+        if let Event::SetMember(member) = event {
+            lengths.push(member.len());
+        }
+        Ok::<_, Error>(())
+    };
+    warlock_rdb::read_dump(&payload, &mut note).unwrap();
+    warlock_rdb::read_dump_strict(&payload, Formats::Redis7, &ample(), &mut note).unwrap();
+    assert_eq!(lengths, [16_378; 2]);
 }

@@ -592,19 +592,3 @@ fn change_field(string: &mut Text<'_>, field: &FieldStep) -> Option<i128> {
     }
     Some(if matches!(change, Change::Set(_)) { old } else { new })
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ones_are_counted_at_any_length() {
-        let mixed = (0..9000_u32).map(|it| (it * it % 65_521).to_le_bytes()[0]);
-        for bytes in [Vec::from_iter(mixed), vec![u8::MAX; 9000]] {
-            for part in [0, 7, 4079, 4080, 4096, 8999].map(|length| &bytes[..length]) {
-                let ones: u32 = part.iter().map(|byte| byte.count_ones()).sum();
-                assert_eq!(count_ones(part), ones as usize);
-            }
-        }
-    }
-}

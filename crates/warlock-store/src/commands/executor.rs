@@ -268,27 +268,3 @@ pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionComman
         _ => step.reply.error("ERR command is not allowed in a transaction"),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use warlock_data::base::version::Version;
-
-    use super::*;
-    use crate::conformance::with_request;
-
-    #[test]
-    fn the_previous_entry_never_changes_the_verdict_on_the_next() {
-        let (shared, mut executor) = (crate::new(1).1.shared, Executor::default());
-        shared.publish_version(Version::NEWEST.number());
-        let lines = "SET k v,set k v,SET k,GET k,SETT k v,HSET k f v,HSETHSET k f v,\
-                     OBJECT FREQ k,OBJECT NONE k,ZREVRANGE k 0 1,ZREVRANGX k 0 1";
-        for pair in lines.split(',').flat_map(|one| lines.split(',').map(move |two| [one, two])) {
-            for line in pair {
-                with_request(&Vec::from_iter(line.split(' ').map(str::as_bytes)), |request| {
-                    let found = executor.check_entry(&shared, request).map(|spec| spec.name);
-                    assert_eq!(found, check(request).map(|spec| spec.name), "{pair:?}");
-                });
-            }
-        }
-    }
-}

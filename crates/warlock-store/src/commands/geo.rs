@@ -652,17 +652,3 @@ fn answer(
     }
     Ok(())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_bit_has_its_place_in_a_score() {
-        for bit in 0..u32::BITS {
-            assert_eq!(interleave(1 << bit, 0), 1 << (2 * bit));
-            assert_eq!(interleave(0, 1 << bit), 2 << (2 * bit));
-            assert_eq!([1, 2].map(|it| separate(it << (2 * bit))), [1 << bit, 0]);
-        }
-    }
-}

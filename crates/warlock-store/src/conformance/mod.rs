@@ -6,6 +6,7 @@
 mod dialects;
 mod draw;
 mod engine;
+pub mod internals;
 mod once;
 mod permissions;
 mod redis;

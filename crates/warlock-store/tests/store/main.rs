@@ -2,16 +2,21 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test names what it expects")]
 
+mod arithmetic;
+mod authorize;
 mod blocked;
 mod charges;
 mod counting;
+mod determinism;
 mod differential;
+mod directives;
 mod dumps;
 mod etcd;
 mod eviction;
 mod expiry;
 mod feeds;
 mod generated;
+mod legacy;
 mod lifetimes;
 mod locks;
 mod lua;
@@ -28,6 +33,7 @@ mod rights;
 mod scans;
 mod scripts;
 mod snapshots;
+mod table;
 mod tenants;
 mod transactions;
 mod transcripts;

@@ -29,7 +29,7 @@ pub(super) const fn sample(key: &[u8]) -> [&[u8]; 4] {
 
 /// A hash of the strings and numbers in a reply. It depends neither on their order, nor on the
 /// protocol, nor on how a number is written, nor on the words of an error.
-pub(super) fn fingerprint(answer: &[u8]) -> u64 {
+pub(crate) fn fingerprint(answer: &[u8]) -> u64 {
     let hash = |text: &[u8]| {
         let number = Some(text).filter(|it| it.len() <= NUMBER_LENGTH_MAX).and_then(parse_double);
         number.map_or_else(|| xxh3_64(text), |it| xxh3_64(&it.to_le_bytes()))
@@ -66,20 +66,4 @@ fn contents(mut answer: &[u8]) -> impl Iterator<Item = &[u8]> {
             }
         }
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_contents_of_a_reply_count() {
-        let of = |reply: &str| fingerprint(reply.as_bytes());
-        let pair = of("*2\r\n$1\r\na\r\n$19\r\n0.10000000000000001\r\n");
-        assert_eq!(pair, of("*1\r\n*3\r\n,0.1\r\n_\r\n$1\r\na\r\n"));
-        assert_ne!(pair, of("*2\r\n$1\r\nb\r\n,0.1\r\n"));
-        assert_ne!(pair, of("*2\r\n$1\r\na\r\n,0.2\r\n"));
-        assert_ne!(of("$15\r\n1798481711000-0\r\n"), of("$15\r\n1798481711001-0\r\n"));
-        assert_eq!([of("-ERR one\r\n"), of("$-1\r\n"), of("*-1\r\n"), of("*0\r\n")], [0; 4]);
-    }
 }

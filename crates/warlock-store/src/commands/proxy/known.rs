@@ -40,7 +40,11 @@ pub(super) fn is_random(name: &str) -> bool {
     RANDOM.split(' ').any(|it| it == name)
 }
 
-fn of_module(name: &str, request: &Request<'_>, allowed: &ModuleCommands) -> Result<(), String> {
+pub(crate) fn of_module(
+    name: &str,
+    request: &Request<'_>,
+    allowed: &ModuleCommands,
+) -> Result<(), String> {
     let is_allowed = match allowed {
         ModuleCommands::Loaded => !is_random(name),
         ModuleCommands::Named(names) => names.contains(name),
@@ -63,7 +67,11 @@ fn of_module(name: &str, request: &Request<'_>, allowed: &ModuleCommands) -> Res
     Err(why.to_owned())
 }
 
-fn of_server(name: &str, request: &Request<'_>, is_scripted: bool) -> Result<(), String> {
+pub(crate) fn of_server(
+    name: &str,
+    request: &Request<'_>,
+    is_scripted: bool,
+) -> Result<(), String> {
     let options = Syntax::of(name).ok_or(UNKNOWN)?.options_of(request).map_err(|word| {
         let word = word[..word.len().min(SHOWN_LENGTH)].escape_ascii();
         format!("'{word}' is a syntax error, or an option that is not known to be deterministic")
@@ -237,95 +245,3 @@ const SHOWN_LENGTH: usize = 32;
 const UNKNOWN: &str = "it is not known to be deterministic";
 const NOT_NAMED: &str = "it is not known to be deterministic. If it is, add it to the cluster \
                          setting: CONFIG SET module-commands";
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::commands::table::COMMANDS;
-    use crate::conformance::with_request;
-
-    fn judged(line: &str, judge: impl FnOnce(&str, &Request<'_>) -> Result<(), String>) -> String {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let name = line.split(' ').next().unwrap().to_lowercase();
-        with_request(&words, |request| judge(&name, request)).err().unwrap_or_default()
-    }
-
-    fn in_script(line: &str) -> String {
-        judged(line, |name, request| of_server(name, request, true))
-    }
-
-    #[test]
-    fn only_these_commands_of_the_table_are_not_known() {
-        let proxied = COMMANDS.iter().filter(|spec| spec.is_on_values()).map(|spec| spec.name);
-        let mut unknown: Vec<_> = proxied.filter(|name| Syntax::of(name).is_none()).collect();
-        unknown.sort_unstable();
-        let expected = "dump feed.create feed.drop feed.list hexpire hexpireat hgetex hpexpire \
-                        hpexpireat hrandfield hscan hsetex key.prefix key.range memory object \
-                        randomkey scan shared.apply shared.hello shared.read shared.tag spop \
-                        srandmember sscan xinfo xpending zrandmember zscan";
-        assert_eq!(unknown.join(" "), expected);
-    }
-
-    #[test]
-    fn an_unknown_option_is_found_wherever_options_stand() {
-        for line in [
-            "XADD s NEW p i * f v",
-            "XADD s MAXLEN ~ 5 LIMIT 9 NEW p * f v",
-            "XADD s nomkstream minid\0 =\0 5 NEW * f v",
-            "XTRIM s MINID = 5 NEW",
-            "XREADGROUP GROUP g c NEW 5 STREAMS s >",
-            "XCLAIM s g c 0 1-1 2-2 NEW",
-            "XGROUP CREATE s g $ MKSTREAM NEW",
-            "SET k v IFEQ NX NEW",
-            "ZADD z NX NEW 1 m",
-            "ZUNIONSTORE to 2 a b WEIGHTS 1 inf AGGREGATE NEW",
-            "BITOP NEW to a",
-            "MSETEX 2 a 1 b 2 NX NEW",
-            "XACKDEL s g IDS 1 1-1 NEW",
-            "LPOP list 1 NEW",
-            "BLMPOP 0 1 list LEFT NEW",
-        ] {
-            assert!(in_script(line).starts_with("'NEW' is a syntax error"), "{line}");
-        }
-    }
-
-    #[test]
-    fn data_is_not_taken_for_an_option() {
-        for line in [
-            "XADD IDMP MAXLEN ~ 5 * IDMP p f v",
-            "XADD s 5-* IDMP p f v",
-            "XADD s no-id f v",
-            "XREADGROUP GROUP CLAIM CLAIM STREAMS CLAIM >",
-            "SET NEW NEW IFEQ NEW px abc",
-            "ZADD z inf NEW 2 NEW",
-            "GEOADD g 1 2 NEW 3 4 NEW",
-            "ZINTERSTORE NEW 2 NEW NEW",
-            "ZINTERSTORE to 9223372036854775807 NEW",
-            "BITOP xor NEW NEW",
-            "MSETEX 2 NEW NEW NEW NEW EX 5",
-            "HGETDEL h FIELDS 1 NEW",
-            "SORT set GET BY GET ALPHA",
-        ] {
-            assert_eq!(in_script(line), "", "{line}");
-        }
-        assert_eq!(in_script("SORT set BY nosort GET STORE"), NO_ORDER);
-    }
-
-    #[test]
-    fn a_command_of_a_module_is_named_or_inherited() {
-        let named = ModuleCommands::Named(["vsim", "ts.add"].map(str::to_owned).into());
-        let with = |allowed: &ModuleCommands, line| {
-            judged(line, |name, request| of_module(name, request, allowed))
-        };
-        assert_eq!(with(&named, "VSIM v"), "");
-        assert_eq!(with(&named, "VADD v"), NOT_NAMED);
-        assert_eq!(with(&ModuleCommands::Loaded, "VADD v"), "");
-        assert_eq!(with(&ModuleCommands::Loaded, "VSIM v"), BY_CHANCE);
-        for line in ["TS.ADD t * 1", "TS.MADD t 1 1 t * 2", "TS.INCRBY t 1"] {
-            assert!(with(&ModuleCommands::Loaded, line).ends_with("give a timestamp"), "{line}");
-        }
-        for line in ["TS.ADD t 5 1", "TS.MADD * 1 1 t 2 2", "TS.INCRBY t 1 TIMESTAMP 5"] {
-            assert_eq!(with(&ModuleCommands::Loaded, line), "", "{line}");
-        }
-    }
-}

@@ -319,6 +319,3 @@ impl Trial<'_> {
         start.eq_ignore_ascii_case(option.as_bytes())
     }
 }
-
-#[cfg(test)]
-mod tests;

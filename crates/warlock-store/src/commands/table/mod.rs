@@ -186,7 +186,7 @@ pub(crate) fn is_heavy(commands: &[u8], has_blocked: bool, spans: &mut RequestSp
 }
 
 /// So many of the lightest commands take as long as a sync, which can go on beside them.
-const MANY_COMMANDS: usize = 128;
+pub(crate) const MANY_COMMANDS: usize = 128;
 
 /// A transaction of so many bytes is no long one for the number of its commands.
 const SHORT_TRANSACTION: usize = 512;
@@ -272,6 +272,3 @@ const INDEX_LENGTH: usize = 1024;
 const fn hash(start: u64) -> usize {
     (start.wrapping_mul(ODD) >> 48) as usize % INDEX_LENGTH
 }
-
-#[cfg(test)]
-mod tests;

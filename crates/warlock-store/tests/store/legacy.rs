@@ -1,25 +1,12 @@
-//! Each kind of difference, on every path that a command takes. Version 0 exists only here.
+//! Each kind of difference between feature versions, on every path that a command takes.
 
-use warlock_data::base::version::FEATURE_VERSION;
-use warlock_data::log::entry::{Head, Kind};
-use warlock_keyspace::keyspace::settings::Policy;
-
-use super::*;
-use crate::conformance::{Replica, with_request};
-use crate::{COMMANDS, Directive, Transaction};
-
-pub(super) const VERSION_0: Differences = Differences {
-    version: 0,
-    missing_commands: &["getdel", "object|encoding"],
-    missing_directives: &["LIMIT"],
-    missing_settings: &["maxmemory-policy"],
-    lengths: &[],
-    summaries: &[],
-};
+use warlock_store::access::Act;
+use warlock_store::conformance::{Replica, internals, with_request};
+use warlock_store::entry::{Head, Kind};
+use warlock_store::{Directive, FEATURE_VERSION, Transaction};
 
 fn at(version: u32) -> Replica {
-    let mut replica = Replica::new(crate::new(4));
-    replica.reader.shared.publish_version(0);
+    let mut replica = Replica::new(warlock_store::new(4));
     replica.applier.request_feature_version(version);
     replica
 }
@@ -47,52 +34,51 @@ fn on_every_path(replica: &mut Replica, line: &str) -> [String; 4] {
 
 #[test]
 fn a_missing_command_is_answered_like_one_that_never_existed() {
-    for (line, unknown) in [("GETDEL k", "GETZZZ k"), ("OBJECT ENCODING k", "OBJECT ZZZ k")] {
-        let (word, other) =
-            if line.starts_with('G') { ("GETZZZ", "GETDEL") } else { ("ZZZ", "ENCODING") };
-        let expected = on_every_path(&mut at(0), unknown).map(|it| it.replace(word, other));
-        assert_eq!(on_every_path(&mut at(0), line), expected);
-        for reply in on_every_path(&mut at(1), line) {
-            assert!(reply.ends_with("$-1\r\n"), "{line}: {reply}");
+    for (line, name) in [("MSETEX 1 k v", "MSETEX"), ("SCRIPT SHOW 0", "SHOW")] {
+        let unknown = on_every_path(&mut at(1), &line.replace(name, "ZZZ"));
+        let expected = unknown.map(|reply| reply.replace("ZZZ", name));
+        assert_eq!(on_every_path(&mut at(1), line), expected);
+        for reply in on_every_path(&mut at(2), line) {
+            assert!(!reply.contains("nknown"), "{line}: {reply}");
         }
     }
 }
 
 #[test]
 fn help_lists_the_subcommands_of_the_version_in_force() {
-    let lists_it = |version| text(at(version).apply(&[b"OBJECT", b"HELP"])).contains("ENCODING");
-    assert_eq!([lists_it(0), lists_it(1)], [false, true]);
+    let lists_it = |version| text(at(version).apply(&[b"SCRIPT", b"HELP"])).contains("SHOW");
+    assert_eq!([lists_it(1), lists_it(2)], [false, true]);
     let is_old = |version| text(at(version).apply(&[b"OBJECT", b"HELP"])).contains("always 0");
     assert_eq!([is_old(1), is_old(2)], [true, false]);
 }
 
 #[test]
 fn a_missing_directive_changes_nothing() {
-    for (version, expected) in [(0, None), (1, Some(1000))] {
+    let act = Act::of_node("a note", Vec::new()).encode();
+    for (version, records) in [(1, 0), (2, 1)] {
         let mut replica = at(version);
-        let bytes = 1000_u64.to_le_bytes();
-        replica.apply_entry(Head::of(Kind::Directive), &Directive::Limit(&bytes).words());
-        assert_eq!(replica.applier.keyspace().state.memory_max, expected);
+        replica.apply_entry(Head::of(Kind::Directive), &Directive::Admin(&act).words());
+        assert_eq!(replica.reader.security().audit(0, 10).len(), records);
     }
 }
 
 #[test]
 fn a_missing_setting_is_neither_accepted_nor_stored() {
-    let mut replica = at(0);
+    let mut replica = at(1);
     let mut configure = |changes: &[u8]| {
         text(replica.apply_entry(Head::of(Kind::Directive), &Directive::Configure(changes).words()))
     };
-    assert!(configure(b"maxmemory-policy\nallkeys-random\n").starts_with("-ERR"));
+    assert!(configure(b"maxmemory-samples\n7\n").starts_with("-ERR"));
     assert_eq!(configure(b"notify-keyspace-events\nEg\n"), "+OK\r\n");
     let snapshot = replica.applier.snapshot().collect::<Vec<_>>().concat();
     let has = |name: &str| snapshot.windows(name.len()).any(|it| it == name.as_bytes());
-    assert!(has("notify-keyspace-events") && !has("maxmemory-policy"));
+    assert!(has("notify-keyspace-events") && !has("maxmemory-samples"));
 }
 
 #[test]
 fn an_upgraded_cluster_protects_values_of_any_size() {
     for (founded, expected) in [(1, "unlimited"), (FEATURE_VERSION, "256")] {
-        let mut replica = Replica::new(crate::new(4));
+        let mut replica = Replica::new(warlock_store::new(4));
         for version in [founded, FEATURE_VERSION] {
             replica.applier.request_feature_version(version);
             replica.batch(|_| ());
@@ -106,7 +92,7 @@ fn an_upgraded_cluster_protects_values_of_any_size() {
 #[test]
 fn the_version_is_part_of_the_state_and_never_falls() {
     let [mut old, mut new] = [1, FEATURE_VERSION].map(|version| {
-        let mut replica = Replica::new(crate::new(4));
+        let mut replica = Replica::new(warlock_store::new(4));
         replica.applier.request_feature_version(version);
         replica.batch(|_| ());
         replica
@@ -122,20 +108,7 @@ fn the_version_is_part_of_the_state_and_never_falls() {
 
 #[test]
 fn every_difference_names_something_that_exists() {
-    let specs = || COMMANDS.iter().flat_map(|spec| spec.subcommands.iter().chain([spec]));
-    for (index, differences) in (0..).zip(EARLIER) {
-        assert_eq!(differences.version, index, "one entry for each version, in order");
-        let reworded = differences.summaries.iter().map(|(name, _)| name);
-        for name in differences.missing_commands.iter().chain(reworded) {
-            assert!(specs().any(|spec| spec.name == *name), "{name}");
-        }
-        for name in differences.missing_settings {
-            let is_policy = Policy::parse(name.as_bytes()).is_ok();
-            let is_value = ["overwritten", ClockFreeReads::LEASED].contains(name);
-            assert!(is_policy || is_value || crate::Settings::NAMES.contains(name), "{name}");
-        }
-    }
-    assert_eq!(EARLIER.len(), FEATURE_VERSION as usize);
+    internals::check_differences();
 }
 
 #[test]
@@ -240,7 +213,7 @@ fn values_from_version_2_keep_their_count_until_they_are_replaced() {
     fill(&mut replica);
     rename_twice(&mut replica);
     assert_eq!(usage(&mut replica), ["84", "1836"]);
-    let mut restored = Replica::new(crate::new(4));
+    let mut restored = Replica::new(warlock_store::new(4));
     restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();
     assert_eq!(restored.reader.used_bytes(), replica.reader.used_bytes());
 }
@@ -259,7 +232,7 @@ fn sets_and_streams_from_version_2_keep_their_form() {
                 replica.applier.request_feature_version(second);
             }
         }
-        let mut restored = Replica::new(crate::new(4));
+        let mut restored = Replica::new(warlock_store::new(4));
         restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();
         assert_eq!(restored.reader.used_bytes(), replica.reader.used_bytes());
         restored

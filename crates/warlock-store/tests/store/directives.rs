@@ -3,8 +3,7 @@
 use warlock_data::base::limits::{PART_KEPT_MS, RESETS_APART_MS, SHARDS};
 use warlock_data::log::entry::{self, Head};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
-
-use crate::{Applier, new};
+use warlock_store::{Applier, new};
 
 fn names<const N: usize>(names: [&str; N]) -> impl Iterator<Item = &[u8]> {
     names.into_iter().map(str::as_bytes)

@@ -1,16 +1,10 @@
-use warlock_resp::{Progress, Request, RequestLimits, RequestParser, RequestSpans};
+//! The command table: its rows, its look-up, and what it derives from a request.
 
-use super::*;
-use crate::commands::spec::{Class, usage};
-
-fn with_request<T>(words: &[&[u8]], run: impl FnOnce(&Request<'_>) -> T) -> T {
-    let mut bytes = Vec::new();
-    warlock_resp::encode_request(words.iter().copied(), &mut bytes);
-    let mut spans = RequestSpans::default();
-    let progress = RequestParser::new(RequestLimits::CEILING).parse(&bytes, &mut spans);
-    assert!(matches!(progress, Ok(Progress::Complete { .. })));
-    run(&spans.request(&bytes))
-}
+use warlock_resp::Request;
+use warlock_store::conformance::{Replica, internals, with_request};
+use warlock_store::entry::{self, Head};
+use warlock_store::usage::{Argument, Shape, parse};
+use warlock_store::{COMMANDS, Class, CommandSpec, Renewal, check, lookup};
 
 fn error(words: &[&[u8]]) -> String {
     with_request(words, |request| check(request).expect_err("refused"))
@@ -51,8 +45,7 @@ fn check_row(spec: &CommandSpec, name_words: usize) {
     assert!(!spec.docs.since.is_empty(), "{name}");
     assert!(!spec.docs.complexity.is_empty(), "{name}");
     if spec.subcommands.is_empty() {
-        let words =
-            usage::parse(spec.docs.usage).iter().map(usage::Argument::length_min).sum::<usize>();
+        let words = parse(spec.docs.usage).iter().map(Argument::length_min).sum::<usize>();
         let least = usize::from(spec.arity.unsigned_abs());
         assert_eq!(name_words + words, least, "{name} {}", spec.docs.usage);
     }
@@ -95,23 +88,39 @@ fn wrong_numbers_of_words_are_refused_in_the_words_of_redis() {
 #[test]
 fn many_light_commands_are_heavy_together() {
     let mut commands = Vec::new();
-    for count in 1..=MANY_COMMANDS {
-        let words = [&b"INCR"[..], b"key"].into_iter();
-        warlock_data::log::entry::encode(
-            warlock_data::log::entry::Head::command(0),
-            words,
-            &mut commands,
-        );
-        let is_heavy = is_heavy(&commands, false, &mut RequestSpans::default());
-        assert_eq!(is_heavy, count == MANY_COMMANDS, "{count}");
+    for count in 1..=internals::MANY_COMMANDS {
+        entry::encode(Head::command(0), [&b"INCR"[..], b"key"].into_iter(), &mut commands);
+        assert_eq!(internals::is_heavy(&commands), count == internals::MANY_COMMANDS, "{count}");
     }
 }
 
 #[test]
 fn only_capital_letters_are_made_lower_case() {
-    for byte in 0..=u8::MAX {
-        let word = [byte, b'Z', byte, b'@', 0xff, byte, b'[', byte];
-        assert_eq!(start_of(&word).to_le_bytes(), *word.to_ascii_lowercase(), "{byte}");
+    for name in ["lock.acquire", "sort_ro", "zadd"] {
+        for (index, byte) in (0..name.len()).flat_map(|it| (0..=u8::MAX).map(move |to| (it, to))) {
+            let mut changed = name.as_bytes().to_vec();
+            changed[index] = byte;
+            let is_found = lookup(&changed).is_some_and(|spec| spec.name == name);
+            assert_eq!(is_found, changed.eq_ignore_ascii_case(name.as_bytes()), "{changed:?}");
+        }
+    }
+}
+
+#[test]
+fn the_previous_entry_never_changes_the_verdict_on_the_next() {
+    let lines = "SET k v,set k v,SET k,GET k,SETT k v,HSET k f v,HSETHSET k f v,\
+                 OBJECT FREQ k,OBJECT NONE k,ZREVRANGE k 0 1,ZREVRANGX k 0 1";
+    for pair in lines.split(',').flat_map(|one| lines.split(',').map(move |two| [one, two])) {
+        let [first, second] = pair.map(|line| Vec::from_iter(line.split(' ').map(str::as_bytes)));
+        let [directly, separated] = [false, true].map(|is_separated| {
+            let mut replica = Replica::new(warlock_store::new(1));
+            replica.apply(&first);
+            if is_separated {
+                replica.apply(&[b"DBSIZE"]);
+            }
+            replica.apply(&second)
+        });
+        assert_eq!(directly, separated, "{pair:?}");
     }
 }
 
@@ -166,29 +175,46 @@ fn a_renewal_is_known_by_its_syntax_in_each_wrapper() {
 
 #[test]
 fn a_row_declares_what_its_syntax_implies() {
-    use crate::commands::spec::{Flag, Group, Property, Rewrite};
-    for spec in COMMANDS {
-        let (name, is_rewritten) = (spec.name, spec.execution.backing.rewrite != Rewrite::None);
-        let names_lock = spec.group == Group::Lock && spec.docs.usage.starts_with("name");
-        assert_eq!(spec.names_lock(), names_lock, "{name}");
-        let runs_script = spec.group == Group::Scripting && spec.subcommands.is_empty();
-        assert_eq!(spec.runs_script(), runs_script, "{name}");
-        assert_eq!(spec.is_flush(), name.starts_with("flush") || name == "swapdb", "{name}");
-        assert!(!spec.is_flush() || spec.has(Property::Audited), "{name}");
-        if spec.is_on_values() {
-            assert!(!spec.has_flag(Flag::Blocking) || is_rewritten, "{name} would block Redis");
-            assert!(
-                !spec.docs.usage.contains("cursor") || (spec.is_listing() && is_rewritten),
-                "{name}"
-            );
-        }
-        if matches!(spec.execution.backing.rewrite, Rewrite::Expiry | Rewrite::TimeAndValue) {
-            assert_eq!(spec.has(Property::Dated), spec.docs.usage.contains("unix-time"), "{name}");
-            assert_eq!(
-                spec.has(Property::InMilliseconds),
-                spec.docs.usage.contains("milli"),
-                "{name}"
-            );
-        }
+    COMMANDS.iter().for_each(internals::check_declarations);
+}
+
+/// Writes arguments in brackets, so that one sees what belongs together.
+fn shown(arguments: &[Argument]) -> String {
+    let each = arguments.iter().map(|argument| {
+        let members = match argument.shape {
+            Shape::Value | Shape::Token => String::new(),
+            Shape::Block | Shape::OneOf => format!("({})", shown(&argument.members)),
+        };
+        let name = if members.is_empty() { argument.name.as_str() } else { "" };
+        let token = argument.token.map_or(String::new(), |token| format!("{token}:"));
+        let optional = if argument.is_optional { "?" } else { "" };
+        let multiple = if argument.is_multiple { "*" } else { "" };
+        let kind = argument.kind();
+        format!("{token}{name}{members}/{kind}{optional}{multiple}")
+    });
+    each.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn usages_are_understood() {
+    for (usage, expected) in [
+        ("", ""),
+        ("key", "key/key"),
+        ("key [key ...]", "key/key*"),
+        ("key field value [field value ...]", "key/key (field/string value/string)/block*"),
+        (
+            "key [NX | XX] [GET]",
+            "key/key (NX:nx/pure-token XX:xx/pure-token)/oneof? \
+                                 GET:get/pure-token?",
+        ),
+        ("key [LIMIT offset count]", "key/key LIMIT:(offset/integer count/integer)/block?"),
+        ("key [GET pattern [GET pattern ...]]", "key/key GET:pattern/pattern?*"),
+        (
+            "<BYRADIUS radius <M | KM> | x>",
+            "(BYRADIUS:(radius/double (M:m/pure-token \
+                                            KM:km/pure-token)/oneof)/block x/string)/oneof",
+        ),
+    ] {
+        assert_eq!(shown(&parse(usage)), expected, "{usage}");
     }
 }

@@ -1,12 +1,13 @@
+//! Which commands the rules of a user allow.
+
 mod fuzzed;
 
-use warlock_data::access::{CommandKind, Users, UsersChange};
+use warlock_store::access::{Account, CommandKind, Denial, Selector, Users, UsersChange};
+use warlock_store::conformance::{Draw, internals, with_request};
+use warlock_store::{
+    COMMANDS, Class, CommandSpec, acl_categories, authorize, authorize_name, lookup,
+};
 use warlock_support::seeds::seed;
-
-use super::*;
-use crate::commands::spec::Class;
-use crate::commands::table::{COMMANDS, lookup};
-use crate::conformance::{Draw, with_request};
 
 fn account(rules: &str) -> Account {
     let (mut users, name) = (Users::default(), "u".to_owned());
@@ -163,9 +164,7 @@ fn the_names_of_locks_match_key_patterns() {
 
 #[test]
 fn a_command_of_a_module_needs_all_keys_unless_it_names_its_own() {
-    let module = |name, only_reads, flags| {
-        crate::Row(CommandSpec::of_module(name, -1, only_reads, flags, COMMANDS.len())).key("RW").0
-    };
+    let module = |name, only_reads, flags| internals::module_command(name, only_reads, flags, true);
     let account = account("+@all -json.del %R~r ~b");
     for (spec, line, expected) in [
         (module("json.get", true, ""), "JSON.GET r", "ok"),
@@ -174,7 +173,7 @@ fn a_command_of_a_module_needs_all_keys_unless_it_names_its_own() {
         (module("json.del", false, ""), "JSON.DEL b", "json.del"),
         (module("x.move", true, "movablekeys"), "X.MOVE b", "~*"),
         (module("ft.search", true, ""), "FT.SEARCH b", "~*"),
-        (CommandSpec::of_module("x.all", -1, true, "", COMMANDS.len()), "X.ALL", "~*"),
+        (internals::module_command("x.all", true, "", false), "X.ALL", "~*"),
     ] {
         assert_eq!(verdict_for(&account, Some(&spec), line, 0), expected, "{line}");
     }
@@ -216,8 +215,8 @@ fn an_allowed_command_allocates_nothing() {
 #[test]
 fn the_seeds_of_the_fuzzer_and_their_mutations_pass() {
     let seeds: [&[u8]; 2] = [
-        include_bytes!("../../../../../../tests/fuzz/corpus-seed/acl/file"),
-        include_bytes!("../../../../../../tests/fuzz/corpus-seed/acl/rules"),
+        include_bytes!("../../../../tests/fuzz/corpus-seed/acl/file"),
+        include_bytes!("../../../../tests/fuzz/corpus-seed/acl/rules"),
     ];
     assert_eq!(seeds.map(fuzzed::check), [3, 3]);
     let mut draw = Draw(seed(1));

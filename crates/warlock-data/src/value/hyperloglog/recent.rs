@@ -14,7 +14,7 @@ thread_local! {
 }
 
 /// The count of a value, which is not empty, under a key with this hash.
-pub(super) fn count(hash: u64, value: &[u8], compute: impl FnOnce() -> Option<u64>) -> Option<u64> {
+pub fn count(hash: u64, value: &[u8], compute: impl FnOnce() -> Option<u64>) -> Option<u64> {
     RECENT.with_borrow_mut(|recent| {
         let (known, count) = &mut recent[usize::from(hash.to_le_bytes()[0]) % PLACES];
         if known != value {
