@@ -15,6 +15,7 @@ readonly QUICK=(
     clients::expiry::a_key_expires_on_every_node
     clients::libraries::redis_cli_
     clients::locking::{a_waiting_program,session_leaves,waiter_is_granted}
+    clients::slow_readers::every_command_has
     faults::{crash::,catch_up::snapshots_keep_the_log_small,partition::a_master_cut_off}
     gateway::server::foreign_pages
     operations::{admin::status,dev::,http::,settings::,stop::,upgrade::}
@@ -57,6 +58,9 @@ build() { # debug or deep, a command of cargo with its options...
 build_integration() {
     build debug build --package=warlock-{server,admin,tests} --bin=warlock{d,-admin} --test=it
 }
+
+# Builds the programs of the last release. The tests that run them may have no network.
+build_last_release() { "$target/debug/warlock-releases" build ac8e5d62; }
 
 # Prints the names of the test programs that are built, without these.
 programs() { # debug or deep, programs...

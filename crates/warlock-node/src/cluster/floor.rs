@@ -1,8 +1,8 @@
 //! Gets the cluster to the floor of the feature versions, below which this program does not serve.
 //!
 //! A master of this release requests the floor by itself. One of release 0.6.0 requests only
-//! version 5 while `cluster.upgrade` is `manual` or a member is silent, and takes no request for the
-//! floor from a peer. It does hand over the leadership on request, so this node asks for that.
+//! version 5 while `cluster.upgrade` is `manual` or a member is silent, and takes no request for
+//! the floor from a peer. It does hand over the leadership on request, so this node asks for that.
 
 use warlock_paxos::{Instant, Span};
 use warlock_store::FEATURE_FLOOR;
