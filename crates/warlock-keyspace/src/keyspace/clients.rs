@@ -304,14 +304,12 @@ impl Clients {
 
     /// Whether a blocked client may change this key.
     pub fn is_contested(&self, db: usize, key: Key<'_>) -> bool {
-        self.blocked.is_awaited(db, key) || self.unsettled.nodes(key.hash).next().is_some()
+        self.blocked.is_awaited(db, key) || self.unsettled.has(key.hash, |_| true, &self.blocked)
     }
 
     /// Derives the unsettled keys from the offers and the blocked clients.
     pub fn find_unsettled(&mut self, hasher: Hasher) {
-        for (subject, offers) in self.offers.at_keys() {
-            self.unsettled.set(subject, offers, &self.blocked, hasher);
-        }
+        self.unsettled.refresh(&self.offers, &self.blocked, hasher);
     }
 
     pub fn of_node(&self, node: u16) -> impl Iterator<Item = Client> {
@@ -336,7 +334,11 @@ impl Clients {
         let (id, rest) = rest.split_first_chunk()?;
         let client = Client { node, connection: ConnectionId(u64::from_le_bytes(*id)) };
         match kind {
-            BLOCKED => self.blocked.insert(client, Waiter::decode(value)?, hasher),
+            BLOCKED => {
+                let mut waiter = Waiter::decode(value)?;
+                self.unsettled.note_arrival(&mut waiter, hasher);
+                self.blocked.insert(client, waiter, hasher);
+            }
             HOLD => self.postponed.set_hold(client, wincode::deserialize_exact(value).ok()),
             POSTPONED => {
                 let id = wincode::deserialize_exact(rest).ok()?;

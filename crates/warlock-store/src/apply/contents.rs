@@ -60,7 +60,7 @@ impl EntryContents<'_> {
         let clients = (&state.clients, hasher);
         let respects_offers =
             |(spec, db): (&CommandSpec, usize)| spec.respects_offers((db, self.request), clients);
-        if !unsettled::has_any(state)
+        if !unsettled::has_any_for(state, id)
             || self.single().is_some_and(respects_offers)
             || mutant!(OfferedElementSeen)
         {

@@ -7,7 +7,7 @@ use warlock_data::base::error::OVERFULL;
 use warlock_data::base::limits::{
     BLOCKED_KEYS_MAX, BLOCKED_LENGTH_MAX, BLOCKED_LENGTH_OVERFULL, CLIENTS,
 };
-use warlock_data::log::entry::{self, Caller, Entries, Head};
+use warlock_data::log::entry::{self, Caller, Entries, Head, User};
 use warlock_data::value::stream::Id;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans, mutant};
 
@@ -15,6 +15,7 @@ use super::grants::{note_timeout, withdraw};
 use super::offers::put_offers;
 use super::{enter, put_record, tell};
 use crate::keyspace::Keyspace;
+use crate::keyspace::app_usage::Resource;
 use crate::keyspace::clients::blocked::{Waiter, Wanted};
 use crate::keyspace::clients::offers::{ByGroup, Subject};
 use crate::keyspace::clients::{BLOCKED, Client};
@@ -100,19 +101,46 @@ pub fn block(
         reply.error(OVERFULL);
         return false;
     }
+    // A request for a lock has been admitted with its claim.
+    let bytes = accounted_bytes(&entry, &keys);
+    if !matches!(wanted, Wanted::Grant { .. } | Wanted::Sweep { .. })
+        && let Err(refusal) = keyspace.state.admit_app(head.user, || bytes)
+    {
+        reply.error(&refusal);
+        return false;
+    }
+    keyspace.state.charge_app(head.user, Resource::Waits, || bytes.cast_signed());
     let place = (if mutant!(LastComeFirstServed) { !slot } else { slot }, index);
     let timeout_us = timeout_ms.saturating_mul(MICROSECONDS) >> u8::from(mutant!(WaitCutShort));
     let deadline_us = keyspace.state.clock.log_time_us.saturating_add(timeout_us);
     let deadline_us = (timeout_ms > 0).then_some(deadline_us);
     let seen = seen.into_iter().map(|id| [id.ms, id.sequence]).collect();
-    let mut waiter = Waiter { place, deadline_us, db, wanted, keys, group, seen, entry, demand: 0 };
+    let (demand, revision) = (0, 0);
+    let mut waiter =
+        Waiter { place, deadline_us, db, wanted, keys, group, seen, entry, demand, revision };
     if let Some(ms) = recheck_ms {
         waiter.recheck_at(after(keyspace, ms), deadline_us.unwrap_or(u64::MAX));
     }
     let mut scope = keyspace.scope(CLIENTS);
     let client = make_ready(&mut scope, head.caller.expect("only who is named may wait"));
+    let hasher = scope.hasher;
+    scope.state_mut().clients.unsettled.note_arrival(&mut waiter, hasher);
     seat(&mut scope, client, waiter);
     true
+}
+
+/// What a wait counts as in the quota of an app. Its record and the index each have a copy.
+fn accounted_bytes(entry: &[u8], keys: &[Vec<u8>]) -> u64 {
+    let keys = keys.iter().map(|key| 64 + key.len()).sum::<usize>();
+    2 * (128 + entry.len() + keys) as u64
+}
+
+/// The user of a wait, and what the wait counts as.
+pub(crate) fn charge_of(waiter: &Waiter) -> (User, u64) {
+    let mut spans = RequestSpans::default();
+    let head = Entries::new(&waiter.entry).next(&mut spans).and_then(Result::ok);
+    let user = head.map_or(User::ANONYMOUS, |(head, _)| head.user);
+    (user, accounted_bytes(&waiter.entry, &waiter.keys))
 }
 
 /// Keeps the place of a client whose recheck has found nothing, until the next one in `ms`.
@@ -179,6 +207,7 @@ pub(super) fn leave_queues(scope: &mut Scope<'_>, client: Client) -> Option<Arc<
     let hasher = scope.hasher;
     let clients = &mut scope.state_mut().clients;
     let waiter = clients.blocked.remove(client, hasher)?;
+    clients.unsettled.note_departure(&waiter, hasher);
     if clients.is_in_doubt(client.node) {
         // Others may have waited behind it for what is there.
         for key in &waiter.keys {
@@ -195,6 +224,10 @@ pub(super) fn leave_queues(scope: &mut Scope<'_>, client: Client) -> Option<Arc<
         }
     }
     put_record(scope, &client.key(BLOCKED), None);
+    if scope.state().quotas.has_apps() {
+        let (user, bytes) = charge_of(&waiter);
+        scope.state_mut().charge_app(user, Resource::Waits, || -bytes.cast_signed());
+    }
     if let Wanted::Grant { number, .. } = waiter.wanted {
         put_offers(scope, Subject::Claim(client), ByGroup::new());
         withdraw(scope, client, number);

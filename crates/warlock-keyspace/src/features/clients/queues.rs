@@ -82,7 +82,7 @@ pub(super) fn recheck(
     let hasher = keyspace.shared.hasher();
     let is_held = keyspace.state.clients.is_in_doubt(client.node)
         || !waiter.keys.iter().all(|key| has_nothing_new(keyspace, &waiter, hasher.key(key)));
-    let mut queues = Queues { keyspace, dispatcher, living: Living::Nobody };
+    let mut queues = Queues::new(keyspace, dispatcher, Living::Nobody);
     let turn = Turn::first_at(&waiter.keys[0]);
     let retried = if is_held { UNTRIED } else { queues.retry(client, &waiter, turn) };
     let Retried::Waits { recheck_ms } = retried else { return true };
@@ -106,10 +106,23 @@ pub fn serve(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, living: 
 /// Serves the queues of the keys that have changed. Returns whether that has changed an offer.
 fn serve_ready(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, living: Living) -> bool {
     let (mut ready, mut has_changed) = (order::ReadyKeys::new(keyspace), false);
-    while let Some((db, key)) = ready.pop(&mut keyspace.state.clients.blocked) {
-        let key = keyspace.shared.hasher().key(&key);
+    // The keys that were served in vain since the last change. Each client that leaves a queue
+    // makes its key ready again.
+    let mut idle = BTreeSet::new();
+    while let Some(next) = ready.pop(&mut keyspace.state.clients.blocked) {
+        if idle.contains(&next) {
+            continue;
+        }
+        let (db, key, mut has_acted) = (next.0, keyspace.shared.hasher().key(&next.1), false);
         for wanted in [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery] {
-            has_changed |= Queues { keyspace, dispatcher, living }.serve_queue(db, key, wanted);
+            let mut queues = Queues::new(keyspace, dispatcher, living);
+            has_changed |= queues.serve_queue(db, key, wanted);
+            has_acted |= queues.has_acted;
+        }
+        if has_acted {
+            idle.clear();
+        } else if keyspace.state.clients.blocked.has_news() {
+            idle.insert(next);
         }
     }
     has_changed
@@ -127,7 +140,7 @@ pub fn serve_expiring(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher,
         let key = keyspace.shared.hasher().key(&key);
         if keyspace.scope(db.into()).editor().is_due(key) {
             let now = mem::replace(&mut keyspace.state.clock, last);
-            let mut queues = Queues { keyspace, dispatcher, living: Living::Irrelevant };
+            let mut queues = Queues::new(keyspace, dispatcher, Living::Irrelevant);
             has_changed |= queues.serve_queue(db.into(), key, wanted);
             keyspace.state.clock = now;
         }
@@ -142,11 +155,20 @@ struct Queues<'a, D> {
     keyspace: &'a mut Keyspace,
     dispatcher: &'a mut D,
     living: Living,
+    /// Whether a command was executed, or an offer or its unsettled keys were replaced.
+    has_acted: bool,
 }
 
-impl<D: Dispatcher> Queues<'_, D> {
+impl<'a, D: Dispatcher> Queues<'a, D> {
+    const fn new(keyspace: &'a mut Keyspace, dispatcher: &'a mut D, living: Living) -> Self {
+        Self { keyspace, dispatcher, living, has_acted: false }
+    }
+
     /// Returns whether an earlier offer at `key` has changed or ended.
     fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
+        if !self.keyspace.state.clients.blocked.has_queue(db, key, wanted) {
+            return self.put_offers(db, key, wanted, ByGroup::new());
+        }
         let position = self.position(db, key, wanted);
         if position.is_held {
             // The step is no sign of life for what is taken after it.
@@ -157,7 +179,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         let stored = self.offers_at(db, key, wanted).into_iter().flatten();
         let mut earlier: BTreeMap<_, _> =
             stored.map(|(group, offer)| (group.clone(), Earlier::Stored(*offer))).collect();
-        let (had_offers, mut open) = (!earlier.is_empty(), ByGroup::new());
+        let mut open = ByGroup::new();
         while let Some((next, client)) = self.keyspace.state.clients.blocked.behind(queued)
             && self.may_have(db, key, wanted)
         {
@@ -193,7 +215,14 @@ impl<D: Dispatcher> Queues<'_, D> {
             }
             match wanted {
                 Wanted::Element | Wanted::Member if is_held => break,
-                Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
+                Wanted::Delivery => {
+                    groups_served.insert(waiter.group.clone());
+                    if groups_served.len()
+                        == self.keyspace.state.clients.blocked.group_count(db, key)
+                    {
+                        break;
+                    }
+                }
                 Wanted::Element
                 | Wanted::Member
                 | Wanted::Entry
@@ -201,10 +230,20 @@ impl<D: Dispatcher> Queues<'_, D> {
                 | Wanted::Sweep { .. } => {}
             }
         }
-        if !had_offers && open.is_empty() {
+        self.put_offers(db, key, wanted, open)
+    }
+
+    /// Replaces the offers at `key`. Returns whether it had other ones.
+    fn put_offers(&mut self, db: usize, key: Key<'_>, wanted: Wanted, open: ByGroup) -> bool {
+        let stored = self.offers_at(db, key, wanted);
+        if stored.is_none() && open.is_empty() {
             return false;
         }
         let subject = Subject::queue(db, key.bytes, wanted);
+        if stored == Some(&open) && self.keyspace.state.clients.unsettled.is_current(&subject) {
+            return false;
+        }
+        self.has_acted = true;
         offers::put_offers(&mut self.keyspace.scope(CLIENTS), subject, open)
     }
 
@@ -327,6 +366,7 @@ impl<D: Dispatcher> Queues<'_, D> {
 
     /// Executes the command of a blocked client again. A reply ends its wait.
     fn retry(&mut self, client: Client, waiter: &Waiter, turn: Turn<'_>) -> Retried {
+        self.has_acted = true;
         let mut spans = RequestSpans::default();
         let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
             return UNTRIED;

@@ -19,6 +19,12 @@ pub fn has_any(state: &State) -> bool {
     !state.clients.unsettled.is_empty() || !state.clients.postponed.is_empty()
 }
 
+/// Whether there is a key at which the entry `id` would have to wait.
+#[inline]
+pub fn has_any_for(state: &State, id: EntryId) -> bool {
+    !state.clients.unsettled.is_empty() || state.clients.postponed.has_ahead(id)
+}
+
 /// Whether the entry `id` has to wait at a key: for an offer, or behind an earlier entry that does.
 /// Without that order, new offers could keep an entry waiting for ever.
 pub fn must_wait_at(state: &State, key: u64, patience: Patience, id: EntryId) -> bool {
@@ -26,7 +32,7 @@ pub fn must_wait_at(state: &State, key: u64, patience: Patience, id: EntryId) ->
     let is_awaited = |node| patience == Patience::UntilSettled || !clients.is_late(node, now_us);
     let mut ahead = [key, ALL_KEYS].into_iter().flat_map(|it| clients.postponed.ahead_at(it, id));
     (key == ALL_KEYS && !clients.unsettled.is_empty())
-        || clients.unsettled.nodes(key).any(is_awaited)
+        || clients.unsettled.has(key, is_awaited, &clients.blocked)
         || ahead.any(|node| !clients.is_in_doubt(node))
 }
 
@@ -42,21 +48,32 @@ pub fn cause(state: &State, mut keys: Vec<u64>, patience: Patience, id: EntryId)
 /// Whether the lock with this name is on offer to a client whose node is not late.
 pub fn is_lock_offered(keyspace: &Keyspace, name: &[u8]) -> bool {
     let (clients, now_us) = (&keyspace.state.clients, keyspace.state.clock.log_time_us);
-    clients.offers.subjects().any(|subject| {
+    let claim = |number| {
+        Locks::with(&mut keyspace.view(LOCKS), |locks| locks.claims().get(number)).expect(WHOLE)
+    };
+    let is_offered = |subject: &Subject| {
         let Subject::Claim(client) = subject else { return false };
         let wanted = clients.blocked.waiter(*client).map(|waiter| waiter.wanted);
         let Some(Wanted::Grant { number, .. }) = wanted else { return false };
-        let claim = Locks::with(&mut keyspace.view(LOCKS), |locks| locks.claims().get(number));
-        claim.expect(WHOLE).is_some_and(|claim| claim.names.iter().any(|it| it[..] == *name))
+        claim(number).is_some_and(|claim| claim.names.iter().any(|it| it[..] == *name))
             && !clients.is_late(client.node, now_us)
-    })
+    };
+    // Either the claims of the lock or the offers may be many.
+    let most = clients.offers.len();
+    let numbers = Locks::with(&mut keyspace.view(LOCKS), |it| it.queues().numbers(name, most));
+    let numbers = numbers.expect(WHOLE);
+    if numbers.len() == most {
+        return clients.offers.subjects().any(is_offered);
+    }
+    let mut subjects = numbers.into_iter().filter_map(|it| claim(it)?.client).map(Subject::Claim);
+    subjects.any(|subject| clients.offers.of(&subject).is_some() && is_offered(&subject))
 }
 
-/// Tells readers at which keys a read would wait.
+/// Tells readers at which keys a read may have to wait.
 pub fn publish(Keyspace { shared, state }: &Keyspace) {
     let (clients, now_us) = (&state.clients, state.clock.log_time_us);
     if !clients.unsettled.is_empty() || !shared.unsettled.is_empty() {
-        let awaited = clients.unsettled.all().filter(|(_, node)| !clients.is_late(*node, now_us));
-        shared.unsettled.publish(awaited.map(|(key, _)| key).collect());
+        let (keys, components) = clients.unsettled.upper_bound(|it| !clients.is_late(it, now_us));
+        shared.unsettled.publish(keys, components);
     }
 }

@@ -48,6 +48,9 @@ pub struct Waiter {
     /// How many elements it reserves. The index derives this from `entry`.
     #[wincode(skip(default_val = 0))]
     pub(crate) demand: u64,
+    /// The first revision of the queues that has this client. Each replica counts its own.
+    #[wincode(skip(default_val = 0))]
+    pub(crate) revision: u64,
 }
 
 impl Waiter {
@@ -86,7 +89,7 @@ impl Waiter {
     }
 
     /// How serving it at one key changes another, if it does.
-    fn link(&self, hasher: Hasher) -> Option<Link> {
+    pub(super) fn link(&self, hasher: Hasher) -> Option<Link> {
         let from = || self.keys.iter().map(|key| hasher.hash(key)).collect();
         match self.wanted {
             Wanted::Element => {
@@ -101,7 +104,7 @@ impl Waiter {
         }
     }
 
-    fn entries(&self, hasher: Hasher) -> impl Iterator<Item = QueueEntry> {
+    pub(super) fn entries(&self, hasher: Hasher) -> impl Iterator<Item = QueueEntry> {
         let Self { place, db, wanted, .. } = *self;
         self.keys.iter().map(move |key| QueueEntry {
             db: db.into(),
@@ -133,6 +136,11 @@ impl QueueEntry {
     pub const fn front(db: usize, hash: u64, wanted: Wanted) -> Self {
         Self { db, hash, wanted, place: (0, 0) }
     }
+
+    /// Behind all others of the same queue.
+    pub(super) const fn back(self) -> Self {
+        Self { place: (u64::MAX, u64::MAX), ..self }
+    }
 }
 
 /// All blocked clients.
@@ -142,6 +150,8 @@ pub struct BlockedClients {
     queues: BTreeMap<QueueEntry, Client>,
     deadlines: BTreeSet<(u64, Client)>,
     links: BTreeMap<Client, Link>,
+    /// How many members of each consumer group wait, by database and hash of the stream.
+    groups: BTreeMap<(usize, u64), BTreeMap<Vec<u8>, u64>>,
     /// Databases and keys whose queues have to be looked at; none between two steps.
     ready: VecDeque<(usize, Vec<u8>)>,
     /// The same for clients whose claims have to be looked at.
@@ -159,7 +169,10 @@ impl BlockedClients {
         for entry in waiter.entries(hasher) {
             let [any, consumers] = self.lacked_queues(entry);
             self.keys = [self.keys[0] + any, self.keys[1] + consumers];
-            self.queues.insert(entry, client);
+            if self.queues.insert(entry, client).is_none() && entry.wanted == Wanted::Delivery {
+                let groups = self.groups.entry((entry.db, entry.hash)).or_default();
+                *groups.entry(waiter.group.clone()).or_default() += 1;
+            }
         }
         if waiter.deadline_us.is_some() {
             *self.with_timeout.entry(client.node).or_default() += 1;
@@ -176,6 +189,9 @@ impl BlockedClients {
             if self.queues.remove(&entry).is_some() {
                 let [any, consumers] = self.lacked_queues(entry);
                 self.keys = [self.keys[0] - any, self.keys[1] - consumers];
+                if entry.wanted == Wanted::Delivery {
+                    self.leave_group((entry.db, entry.hash), &waiter.group);
+                }
             }
         }
         if let Some(us) = waiter.deadline_us {
@@ -185,6 +201,19 @@ impl BlockedClients {
         self.links.remove(&client);
         self.retried -= waiter.retried();
         Some(waiter)
+    }
+
+    fn leave_group(&mut self, stream: (usize, u64), group: &[u8]) {
+        const COUNTED: &str = "each waiting consumer is counted";
+        let groups = self.groups.get_mut(&stream).expect(COUNTED);
+        let members = groups.get_mut(group).expect(COUNTED);
+        *members -= 1;
+        if *members == 0 {
+            groups.remove(group);
+        }
+        if groups.is_empty() {
+            self.groups.remove(&stream);
+        }
     }
 
     /// A key has changed.
@@ -268,8 +297,21 @@ impl BlockedClients {
         wanted: Wanted,
     ) -> impl Iterator<Item = (Client, &Waiter)> {
         let front = QueueEntry::front(db, key.hash, wanted);
-        let back = QueueEntry { place: (u64::MAX, u64::MAX), ..front };
-        self.queues.range(front..=back).map(|(_, client)| (*client, &*self.waiters[client]))
+        self.queues.range(front..=front.back()).map(|(_, client)| (*client, &*self.waiters[client]))
+    }
+
+    /// The clients of the queue with this `front`, in their order, each with its link.
+    pub(super) fn queue_with_links(
+        &self,
+        front: QueueEntry,
+    ) -> impl Iterator<Item = (&Waiter, Option<&Link>)> {
+        let clients = self.queues.range(front..=front.back()).map(|(_, client)| client);
+        clients.map(|client| (&*self.waiters[client], self.link(*client)))
+    }
+
+    /// How many consumer groups have a member that waits at a key.
+    pub(crate) fn group_count(&self, db: usize, key: Key<'_>) -> usize {
+        self.groups.get(&(db, key.hash)).map_or(0, BTreeMap::len)
     }
 
     /// Who is next in the same queue.

@@ -147,6 +147,11 @@ impl Offers {
         self.by_subject.keys()
     }
 
+    /// The number of subjects.
+    pub fn len(&self) -> usize {
+        self.by_subject.len()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.by_subject.is_empty()
     }

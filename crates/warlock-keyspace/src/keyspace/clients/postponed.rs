@@ -84,6 +84,8 @@ pub struct PostponedEntries {
     holds: BTreeMap<Client, Hold>,
     /// The hash of a key, and the rank and the node of a queue that waits there.
     positions: BTreeSet<(u64, EntryId, u16)>,
+    /// The ranks of the queues that wait at any key.
+    ranks: BTreeSet<(EntryId, Client)>,
     /// The arrivals of renewals.
     renewals: BTreeSet<(u64, EntryId)>,
 }
@@ -109,12 +111,14 @@ impl PostponedEntries {
 
     pub(crate) fn set_hold(&mut self, client: Client, hold: Option<Hold>) {
         if let Some(old) = self.holds.remove(&client) {
+            self.ranks.remove(&(old.rank, client));
             for key in old.cause.keys() {
                 self.positions.remove(&(*key, old.rank, client.node));
             }
         }
         if let Some(new) = hold {
             self.positions.extend(new.cause.keys().iter().map(|key| (*key, new.rank, client.node)));
+            self.ranks.extend((!new.cause.keys().is_empty()).then_some((new.rank, client)));
             self.holds.insert(client, new);
         }
     }
@@ -148,6 +152,11 @@ impl PostponedEntries {
     /// The nodes of the queues that wait at a key, and rank before `rank`.
     pub(crate) fn ahead_at(&self, key: u64, rank: EntryId) -> impl Iterator<Item = u16> {
         self.positions.range((key, EntryId::default(), 0)..(key, rank, 0)).map(|(.., node)| *node)
+    }
+
+    /// Whether a queue that ranks before `rank` waits at any key.
+    pub(crate) fn has_ahead(&self, rank: EntryId) -> bool {
+        self.ranks.first().is_some_and(|(first, _)| *first < rank)
     }
 
     /// The first arrival of a renewal from `since_us` on.

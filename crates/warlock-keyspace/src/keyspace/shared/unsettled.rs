@@ -1,21 +1,30 @@
-//! The keys that depend on an offer, as readers see them. A read of one goes through the log.
+//! The keys that may depend on an offer, as readers see them. A read of one goes through the log.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::RwLock;
+
+/// A shared set with fewer hashes is copied, so that a read has few sets to look at.
+const SHARED_HASHES_MIN: usize = 64;
 
 /// The hashes of those keys after the last batch.
 #[derive(Debug, Default)]
 pub struct UnsettledHashes {
     has_any: AtomicBool,
-    hashes: RwLock<BTreeSet<u64>>,
+    sets: RwLock<Vec<Arc<BTreeSet<u64>>>>,
 }
 
 impl UnsettledHashes {
-    pub fn publish(&self, hashes: BTreeSet<u64>) {
-        let has_any = !hashes.is_empty();
-        *self.hashes.write() = hashes;
+    /// Replaces the hashes by the union of these sets.
+    pub fn publish(&self, mut hashes: BTreeSet<u64>, mut shared: Vec<Arc<BTreeSet<u64>>>) {
+        for short in shared.extract_if(.., |set| set.len() < SHARED_HASHES_MIN) {
+            hashes.extend(short.iter());
+        }
+        shared.extend((!hashes.is_empty()).then(|| Arc::new(hashes)));
+        let has_any = !shared.is_empty();
+        *self.sets.write() = shared;
         self.has_any.store(has_any, Ordering::Release);
     }
 
@@ -25,6 +34,6 @@ impl UnsettledHashes {
     }
 
     pub fn contains(&self, hash: u64) -> bool {
-        self.hashes.read().contains(&hash)
+        self.sets.read().iter().any(|set| set.contains(&hash))
     }
 }

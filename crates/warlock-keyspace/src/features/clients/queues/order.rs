@@ -17,7 +17,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Clients;
 use crate::keyspace::clients::blocked::{BlockedClients, Wanted};
 use crate::keyspace::clients::offers::Subject;
-use crate::keyspace::clients::unsettled::{involved, takers};
+use crate::keyspace::clients::unsettled::search::{Search, takers};
 
 /// A database and a key.
 type ReadyKey = (usize, Vec<u8>);
@@ -78,11 +78,11 @@ impl<D: Dispatcher> Queues<'_, D> {
         if !has_order || stored.map_or_else(|| self.is_alone(db, key, wanted), |rank| rank == 0) {
             return Position::default();
         }
-        let keys = involved((db, key.hash, wanted), None, &clients.blocked, shared.hasher());
-        let last = || keys.iter().map(|key| clients.unsettled.next_rank(*key)).fold(1, u64::max);
-        let rank = stored.unwrap_or_else(last);
-        let mut earlier = keys.iter().flat_map(|key| clients.unsettled.nodes_before(*key, rank));
-        Position { rank, is_held: earlier.any(|node| !self.is_late(node)) }
+        let Clients { blocked, unsettled, .. } = clients;
+        let search = Search { db, key: key.hash, wanted, elements: None, hasher: shared.hasher() };
+        let rank = stored.unwrap_or_else(|| unsettled.next_rank(search, blocked).max(1));
+        let is_held = unsettled.has_before(search, rank, |node| !self.is_late(node), blocked);
+        Position { rank, is_held }
     }
 
     /// Whether the clients that can take from `key` do so, feed no queue, and meet no offer.
@@ -94,10 +94,10 @@ impl<D: Dispatcher> Queues<'_, D> {
         let served = || blocked.queue(db, key, wanted).take(takers(elements));
         let mut targets = served().filter_map(|(it, _)| blocked.link(it)).flat_map(|it| &it.to);
         let better = served().flat_map(|(_, it)| it.keys.iter().take_while(|it| *it != key.bytes));
-        let keys = || involved((db, key.hash, wanted), Some(elements), blocked, hasher);
+        let search = Search { db, key: key.hash, wanted, elements: Some(elements), hasher };
         !targets.any(|&hash| blocked.has_queue(db, Key { bytes: &[], hash }, wanted))
             && !better.take(UNSETTLED_KEYS_MAX).any(|it| self.may_have(db, hasher.key(it), wanted))
-            && (unsettled.is_empty() || keys().iter().all(|key| unsettled.next_rank(*key) == 0))
+            && !unsettled.has_before(search, u64::MAX, |_| true, blocked)
     }
 }
 
