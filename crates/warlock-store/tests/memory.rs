@@ -1,13 +1,16 @@
-//! What the store costs in memory, counted by the allocator.
+//! What the store costs in memory and in work, counted by the allocator.
 //!
 //! A program of its own, because its allocator counts.
 
+mod growth;
+
 use allocation_counter::measure;
 use warlock_resp::{Protocol, ReplyWriter};
+use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Replica, with_request};
-use warlock_store::entry::Head;
+use warlock_store::entry::{Head, Kind};
 use warlock_store::limits::SHARDS;
-use warlock_store::{Applier, ReadOutcome, Reader};
+use warlock_store::{Applier, Directive, ReadOutcome, Reader};
 
 const NOW_US: u64 = 1_700_000_000_000_000;
 const KEYS: u64 = 1_000_000;
@@ -251,4 +254,35 @@ fn an_export_needs_no_memory_for_the_length_of_a_value() {
         warlock_store::export(&mut chunks, options, &mut scratch, &mut std::io::sink()).unwrap();
     });
     assert!(used.bytes_max < 4 * warlock_store::limits::EXPORT_HELD_LENGTH as u64, "{used:?}");
+}
+
+/// The allocations of each act that edits so many users, of which a tenth are apps.
+fn allocations_of_edits(count: usize) -> [u64; 3] {
+    let name = |it: usize| format!("{}{it}", if it.is_multiple_of(10) { "app:" } else { "user" });
+    let set = |it, state: &str| {
+        let rules = [state.into(), format!("%R~app-host:{it}.test").into_bytes()].into();
+        UsersChange::Set { name: name(it), rules }
+    };
+    let edits: [Vec<UsersChange>; 3] = [
+        (0..count).map(|it| set(it, "on")).collect(),
+        (0..count).map(|it| set(it, "off")).collect(),
+        (0..count).filter(|it| it % 10 > 0).map(|it| UsersChange::Delete(vec![name(it)])).collect(),
+    ];
+    let mut replica = Replica::new(store());
+    edits.map(|changes| {
+        let act = Act::of_node("", changes.into_iter().map(Change::Users).collect()).encode();
+        let apply = || {
+            let reply =
+                replica.apply_entry(Head::of(Kind::Directive), &Directive::Admin(&act).words());
+            assert!(!reply.starts_with(b"-"), "{}", reply.escape_ascii());
+        };
+        measure(apply).count_total
+    })
+}
+
+#[test]
+fn an_edit_of_ten_times_as_many_users_allocates_ten_times_as_often() {
+    for (few, many) in allocations_of_edits(100).into_iter().zip(allocations_of_edits(1000)) {
+        assert!(many <= 11 * few, "{few} allocations for 100 users, {many} for 1,000");
+    }
 }
