@@ -20,6 +20,8 @@ fn releases() -> Vec<Release> {
 fn assert_contents(node: &Node, release: &Release, written_on: &str) {
     let expected = release.lines(&format!("data/{written_on}.list"));
     let found = data::contents(node, Kinds::of(release, written_on));
+    let [expected, found]: [Vec<_>; 2] =
+        [expected, found].map(|lines| lines.iter().map(|it| without_revocations(it)).collect());
     let missing: Vec<_> = expected.iter().filter(|line| !found.contains(line)).collect();
     let extra: Vec<_> = found.iter().filter(|line| !expected.contains(line)).collect();
     assert!(
@@ -27,6 +29,13 @@ fn assert_contents(node: &Node, release: &Release, written_on: &str) {
         "{} on {written_on}: missing {missing:#?}, unexpected {extra:#?}",
         release.commit
     );
+}
+
+/// Omits the user from `ACL LIST` whose rules feature version 7 moves into a record.
+fn without_revocations(line: &str) -> String {
+    let parts = line.split_once(" user revoked-certificates ");
+    let rest = parts.and_then(|(before, rest)| Some([before, rest.split_once("-@all")?.1]));
+    rest.map_or_else(|| line.to_owned(), |it| it.concat())
 }
 
 /// The recorded state still works: queues move, sessions end, and tokens grow. The clients that
@@ -265,6 +274,7 @@ fn a_disk_directory_with_field_expiry_opens() {
 
 #[test]
 fn released_credentials_and_clients_of_objects_stay_valid() {
+    needs!(WallClock::library());
     for release in &Release::since(2) {
         let mut cluster = data::cluster(release, "disk").nodes(1).prepare();
         data::unpack(release, "disk", data::home(cluster.node(1)));

@@ -83,8 +83,7 @@ pub struct Write {
 /// Without root, or if the release has no such record.
 #[must_use]
 pub fn unpack(release: &Release, backends: Backends) -> (Cluster, Vec<Write>) {
-    // The recorded cluster is open, and other machines reach it.
-    let cluster = prepare(release, backends, "security.protected = \"off\"\n");
+    let cluster = prepare(release, backends, "");
     data::unpack(release, backends.archive(), cluster.directory());
     let parse = |line: &String| {
         let (command, reply) = line.split_once('\t').expect("a command and a reply");
@@ -117,9 +116,11 @@ fn prepare(release: &Release, backends: Backends, more: &str) -> Cluster {
         node.peer = peer;
         node.client = SocketAddr::new(peer.ip(), 6379);
         node.http = SocketAddr::new(peer.ip(), 9379);
+        // The recorded cluster is open, and other machines reach it.
         let settings = format!(
             "backend.kind = \"{}\"\nbackend.memory_max = 268435456\n\
-             wal.segment_bytes = 1048576\nwal.snapshot_after_bytes = 8388608\n{more}",
+             wal.segment_bytes = 1048576\nwal.snapshot_after_bytes = 8388608\n\
+             security.protected = \"off\"\n{more}",
             backends.of_node(release, node.id)
         );
         node.write_settings("released", Start::Members(&peers), &settings)

@@ -267,7 +267,7 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
 /// Leaves the marks of two edits in the state, and the settings file as it was.
 fn edit_and_restore_setting(node: &Node) {
     let original = fs::read_to_string(&node.settings).expect("the node has settings");
-    let edited = format!("cluster.keyspace_events = \"Kg\"\n{original}");
+    let edited = original.replace("[cluster]\n", "[cluster]\nkeyspace_events = \"Kg\"\n");
     for (text, events) in [(edited, "gK"), (original, "")] {
         fs::write(&node.settings, text).expect("a file can be written");
         node.reload();
