@@ -18,7 +18,7 @@ use crate::machine::Machine;
 use crate::machine::network::Network;
 use crate::node::Node;
 use crate::programs::Programs;
-use crate::wait::eventually;
+use crate::wait::{PATIENCE, eventually};
 
 /// First client port of the first cluster of a process.
 const CLIENT_PORT: u16 = 7000;
@@ -26,6 +26,9 @@ const CLIENT_PORT: u16 = 7000;
 const PEER_PORT: u16 = 8000;
 /// First port for HTTP.
 const HTTP_PORT: u16 = 9000;
+
+/// The lease of a [steady](Builder::steady) cluster, in milliseconds.
+const STEADY_LEASE_MS: &str = "8000";
 
 /// What a cluster is to be.
 #[derive(Debug)]
@@ -63,6 +66,20 @@ impl Builder {
     pub fn set(mut self, key: &str, value: &str) -> Self {
         writeln!(self.settings, "{key} = {value}").expect("writing to a string does not fail");
         self
+    }
+
+    /// Has requests wait for a master or a lagging node as long as a test waits for anything. A
+    /// busy machine then delays a reply, and does not turn it into `-CLUSTERDOWN` or `-UNKNOWN`.
+    #[must_use]
+    pub fn patient(self) -> Self {
+        self.set("client.request_timeout_ms", &PATIENCE.as_millis().to_string())
+    }
+
+    /// Makes the cluster [patient](Self::patient), with a lease that no stall of a busy machine
+    /// outlasts, so that the master stays. A node that restarts does not vote for that long.
+    #[must_use]
+    pub fn steady(self) -> Self {
+        self.patient().set("consensus.lease_ms", STEADY_LEASE_MS)
     }
 
     /// Gives every node a network of its own, so that cables can be cut.
@@ -228,6 +245,26 @@ impl Cluster {
     #[track_caller]
     pub fn start() -> Self {
         Self::builder().start()
+    }
+
+    /// Starts three [patient](Builder::patient) nodes and waits until they serve.
+    ///
+    /// # Panics
+    /// If they do not.
+    #[must_use]
+    #[track_caller]
+    pub fn patient() -> Self {
+        Self::builder().patient().start()
+    }
+
+    /// Starts three [steady](Builder::steady) nodes and waits until they serve.
+    ///
+    /// # Panics
+    /// If they do not.
+    #[must_use]
+    #[track_caller]
+    pub fn steady() -> Self {
+        Self::builder().steady().start()
     }
 
     /// The node with this number.

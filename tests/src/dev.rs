@@ -30,6 +30,18 @@ pub struct DevCluster {
 }
 
 impl DevCluster {
+    /// As [`Self::start`], with requests that wait as in a [patient](crate::Builder::patient)
+    /// cluster.
+    ///
+    /// # Panics
+    /// If the ready line does not come, or is not as documented.
+    #[must_use]
+    #[track_caller]
+    pub fn patient(arguments: &[&str]) -> Self {
+        let timeout = PATIENCE.as_millis().to_string();
+        Self::start(&[arguments, &["--client.request_timeout_ms", &timeout]].concat())
+    }
+
     /// Starts `warlockd dev` with these arguments and waits for its ready line.
     ///
     /// # Panics

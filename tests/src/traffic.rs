@@ -14,7 +14,7 @@ use warlock_paxos::NodeId;
 use warlock_resp::Value;
 use warlock_support::client::{Client, Fate, text};
 
-use crate::wait::eventually;
+use crate::wait::{PATIENCE, eventually};
 
 /// A writer gives a node this long; a node that is cut off says nothing at all.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(7);
@@ -51,6 +51,17 @@ impl Traffic {
     /// on to the next node, and never repeats a write.
     #[must_use]
     pub fn start(writers: usize, nodes: &[SocketAddr]) -> Self {
+        Self::with_timeout(writers, nodes, WRITER_TIMEOUT)
+    }
+
+    /// As [`Self::start`], for a [patient](crate::Builder::patient) cluster in which no node hangs:
+    /// a writer takes no slow reply for a lost one.
+    #[must_use]
+    pub fn patient(writers: usize, nodes: &[SocketAddr]) -> Self {
+        Self::with_timeout(writers, nodes, PATIENCE)
+    }
+
+    fn with_timeout(writers: usize, nodes: &[SocketAddr], timeout: Duration) -> Self {
         static RUN: AtomicU64 = AtomicU64::new(0);
         let run = RUN.fetch_add(1, Ordering::Relaxed);
         let stop = Arc::new(AtomicBool::new(false));
@@ -61,6 +72,7 @@ impl Traffic {
                 nodes: nodes.to_vec(),
                 position: writer % nodes.len(),
                 client: None,
+                timeout,
                 acknowledged: Arc::clone(&acknowledged),
             };
             let stop = Arc::clone(&stop);
@@ -102,6 +114,7 @@ struct Writer {
     nodes: Vec<SocketAddr>,
     position: usize,
     client: Option<Client>,
+    timeout: Duration,
     acknowledged: Arc<AtomicU64>,
 }
 
@@ -141,7 +154,7 @@ impl Writer {
             let node = self.nodes[self.position % self.nodes.len()];
             self.client = Client::connect(node).ok();
             match &mut self.client {
-                Some(client) => client.set_timeout(WRITER_TIMEOUT),
+                Some(client) => client.set_timeout(self.timeout),
                 None => self.position += 1,
             }
         }
@@ -238,7 +251,12 @@ fn read_all(node: u16, client: &mut Client, keys: &[&str]) -> Vec<Value> {
     let read = |chunk: &[&str]| {
         let gets =
             Vec::from_iter(chunk.iter().map(|key| vec!["GET".to_owned(), (*key).to_owned()]));
-        client.pipeline(&gets).unwrap_or_else(|lost| panic!("n{node}: {lost}"))
+        // On a busy machine the cluster may be without a master at any time.
+        eventually("the node has a master", || {
+            let values = client.pipeline(&gets).unwrap_or_else(|lost| panic!("n{node}: {lost}"));
+            let refusal = values.iter().map(text).find(|it| it.starts_with("-CLUSTERDOWN "));
+            refusal.map_or(Ok(values), Err)
+        })
     };
     keys.chunks(CHUNK).flat_map(read).collect()
 }

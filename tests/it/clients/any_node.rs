@@ -72,7 +72,7 @@ const CONVERSATION: &str = "
 
 #[test]
 fn a_conversation_spread_over_all_nodes_reads_like_one_redis() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let mut clients = cluster.clients();
     let lines = CONVERSATION.lines().map(str::trim).filter(|line| !line.is_empty());
     for (number, line) in lines.enumerate() {
@@ -92,7 +92,7 @@ fn a_conversation_spread_over_all_nodes_reads_like_one_redis() {
 
 #[test]
 fn errors_are_the_same_on_every_node() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let mut clients = cluster.clients();
     clients[0].1.ok(&["SET", "word", "no number"]);
     for (command, start) in [
@@ -118,7 +118,7 @@ fn errors_are_the_same_on_every_node() {
 
 #[test]
 fn values_of_any_bytes_and_any_size_arrive_everywhere() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let mut clients = cluster.clients();
     let all_bytes: String = (0..=255_u8).map(char::from).collect();
     let large = "0123456789abcdef".repeat(256 * 1024);
@@ -135,7 +135,7 @@ fn values_of_any_bytes_and_any_size_arrive_everywhere() {
 
 #[test]
 fn databases_are_apart_on_every_node() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let mut clients = cluster.clients();
     for database in ["0", "7", "15"] {
         clients[0].1.ok(&["SELECT", database]);
@@ -159,7 +159,7 @@ fn databases_are_apart_on_every_node() {
 #[test]
 fn reads_on_any_node_never_go_back_in_time() {
     const RAISES: usize = 1500;
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let register = Register::new("register");
     let done = AtomicBool::new(false);
     let readers = cluster.clients();
@@ -190,8 +190,7 @@ fn pipelined_replies_belong_to_their_commands_while_neighbours_vanish() {
     const CONNECTIONS: usize = 200;
     const COMMANDS: usize = 20;
     const ROUNDS: usize = 5;
-    // The last of 4,000 writes waits for all others.
-    let mut cluster = Cluster::builder().set("client.request_timeout_ms", "30000").start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     // Closed connections keep their ports for a while, and a machine may have few for one address.
     for (round, follower) in (0..ROUNDS).zip(cluster.others(master).into_iter().cycle()) {
@@ -222,28 +221,28 @@ fn pipelined_replies_belong_to_their_commands_while_neighbours_vanish() {
 
 #[test]
 fn wait_counts_the_followers_that_hold_the_write() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     let follower = cluster.follower();
     for (node, mut client) in cluster.clients() {
         client.ok(&["SET", "k", "1"]);
-        let held = client.text(&["WAIT", "2", "10000"]);
+        let held = client.text(&["WAIT", "2", "40000"]);
         assert_eq!(held, "2", "at n{node}");
     }
     cluster.node_mut(follower).pause();
     let mut client = cluster.node(master).connect();
     client.ok(&["SET", "k", "2"]);
-    assert_eq!(client.text(&["WAIT", "1", "10000"]), "1");
+    assert_eq!(client.text(&["WAIT", "1", "40000"]), "1");
     assert_eq!(client.text(&["WAIT", "2", "300"]), "1");
     cluster.node_mut(follower).resume();
-    assert_eq!(client.text(&["WAIT", "2", "20000"]), "2");
+    assert_eq!(client.text(&["WAIT", "2", "40000"]), "2");
 }
 
 #[test]
 fn read_only_scripts_guards_and_transactions_see_each_write_and_take_no_slot() {
     const ROUNDS: i64 = 100;
     const SCRIPT: [&str; 3] = ["EVAL_RO", "return redis.call('GET', 'k')", "0"];
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     let mut clients = [1, 2, 3].map(|id| cluster.node(id).connect());
     let token = clients[0].text(&["LOCK.ACQUIRE", "job", "me", "PX", "600000"]);
@@ -262,12 +261,12 @@ fn read_only_scripts_guards_and_transactions_see_each_write_and_take_no_slot() {
             assert_eq!(read(client), [format!("[{value}]"), value.to_owned()]);
         }
     }
-    let applied = || cluster.node(master).digest().unwrap().0;
+    // Slots would not tell: a node that has stalled fills one by itself.
+    let applied = || cluster.node(master).metric("warlock_commands_applied_total").unwrap();
     let before = applied();
     for client in &mut clients {
         (0..ROUNDS).for_each(|_| assert_eq!(read(client), ["[c]", "c"]));
     }
-    // A master also fills a slot by itself now and then.
-    let slots = applied() - before;
-    assert!(slots < ROUNDS / 2, "{slots} slots");
+    let commands = applied() - before;
+    assert!(commands < 1.0, "{commands} commands went through the log");
 }

@@ -41,7 +41,7 @@ fn assert_dismissed(node: &Node, count: usize) {
 
 #[test]
 fn the_clients_of_a_dead_master_give_their_places_up_and_all_others_keep_theirs() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     let [one, two] = cluster.others(master)[..] else { panic!("three nodes") };
     let mut queue = [master, two, master, one].map(|id| parked(cluster.node(id)));

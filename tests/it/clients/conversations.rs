@@ -66,7 +66,7 @@ const OWN_CHANGES: &str = "
 #[test]
 fn clients_that_wait_and_listen_are_told_what_redis_tells() {
     needs!(oracle());
-    let cluster = Cluster::builder().set("client.workers", "2").start();
+    let cluster = Cluster::builder().steady().set("client.workers", "2").start();
     let redis = Redis::oracle(&cluster, &[]);
     let nodes = [1, 2, 3].map(|id| cluster.node(id).client);
     for script in [POPS, STREAMS, MESSAGES, TRACKING, OWN_CHANGES] {
@@ -83,7 +83,7 @@ fn clients_that_wait_and_listen_are_told_what_redis_tells() {
 /// Redis also tells of the change that ends the wait, before the reply.
 #[test]
 fn a_key_that_was_waited_for_is_tracked_from_the_reply_on() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::steady();
     let script = "a CLIENT TRACKING ON; a& XREAD BLOCK 0 STREAMS s $; c XADD s 1 f v; a<
                   c DEL s; a<";
     let replies = converse([1, 2, 3].map(|id| cluster.node(id).client), "3", script);

@@ -15,7 +15,7 @@ fn await_push(client: &mut Client, word: &str) -> String {
 
 #[test]
 fn every_node_names_the_master_and_tells_of_the_next() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let (master, follower) = (cluster.master(), cluster.follower());
     let (old, new) = (cluster.node(master).client, cluster.node(follower).client);
     for (_, mut client) in cluster.clients() {
@@ -50,7 +50,7 @@ fn every_node_names_the_master_and_tells_of_the_next() {
 
 #[test]
 fn as_a_node_of_a_cluster_a_follower_redirects_all_but_our_own_programs() {
-    let mut cluster = Cluster::builder().set("client.role", "\"cluster\"").start();
+    let mut cluster = Cluster::builder().steady().set("client.role", "\"cluster\"").start();
     let (master, follower) = (cluster.master(), cluster.follower());
     let moved = format!("MOVED 12182 {}", cluster.node(master).client);
     let fate = cluster.node(follower).connect().fate(&["SET", "foo", "1"]);

@@ -17,7 +17,7 @@ fn await_expiry(client: &mut Client, key: &str, written: Instant, ttl: Duration)
 #[test]
 fn a_key_expires_on_every_node_and_not_too_early() {
     const TTL: Duration = Duration::from_millis(1500);
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let mut clients = cluster.clients();
     let written = Instant::now();
     for (number, (_, client)) in clients.iter_mut().enumerate() {

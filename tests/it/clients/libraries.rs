@@ -23,6 +23,12 @@ fn redis_cli(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
     child.wait_with_output().expect("redis-cli ends")
 }
 
+/// Whether a line is like `(0.52s)`, which `redis-cli` prints after a slow command of its input.
+fn is_elapsed_time(line: &str) -> bool {
+    let seconds = line.strip_prefix('(').and_then(|it| it.strip_suffix("s)"));
+    seconds.is_some_and(|it| it.parse::<f64>().is_ok())
+}
+
 #[track_caller]
 fn says(node: &Node, arguments: &[&str], expected: &str) {
     let output = redis_cli(node, arguments, b"");
@@ -33,7 +39,7 @@ fn says(node: &Node, arguments: &[&str], expected: &str) {
 #[test]
 fn redis_cli_notices_no_difference() {
     needs!("redis-cli");
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let follower = cluster.follower();
     for node in [cluster.node(follower), cluster.node(1), cluster.node(3)] {
         says(node, &["SET", "k", "v"], "OK");
@@ -49,7 +55,9 @@ fn redis_cli_notices_no_difference() {
         says(node, &["-r", "3", "PING"], "PONG\nPONG\nPONG");
         says(node, &["DEL", "k"], "1");
         let help = redis_cli(node, &["--no-raw"], b"SET a \"1 2\"\nGET a\nDEL a\n");
-        assert_eq!(String::from_utf8_lossy(&help.stdout), "OK\n\"1 2\"\n(integer) 1\n");
+        let output = String::from_utf8_lossy(&help.stdout);
+        let replies: Vec<&str> = output.lines().filter(|line| !is_elapsed_time(line)).collect();
+        assert_eq!(replies, ["OK", "\"1 2\"", "(integer) 1"]);
     }
 }
 
@@ -57,11 +65,11 @@ fn redis_cli_notices_no_difference() {
 fn redis_cli_loads_a_pipe_of_commands() {
     needs!("redis-cli");
     const COUNT: usize = 5000;
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let follower = cluster.follower();
     let inline: String = (0..COUNT).map(|number| format!("SET p{number} {number}\r\n")).collect();
     let node = cluster.node(follower);
-    let output = redis_cli(node, &["--pipe"], inline.as_bytes());
+    let output = redis_cli(node, &["--pipe", "--pipe-timeout", "0"], inline.as_bytes());
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(text.contains(&format!("errors: 0, replies: {COUNT}")), "{text}");
     says(cluster.node(1), &["DBSIZE"], &COUNT.to_string());

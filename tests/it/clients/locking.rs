@@ -75,7 +75,8 @@ fn await_death(process: &str) {
     });
 }
 
-/// The node goes on answering its clients, and has no news for them.
+/// The node goes on answering its clients, and has no news for them. The sessions last as long as
+/// the test may, so that no stall of the machine ends them.
 #[test]
 fn waiter_is_granted_although_its_node_is_cut_off() {
     needs!(Root, "ip");
@@ -83,8 +84,8 @@ fn waiter_is_granted_although_its_node_is_cut_off() {
     let (master, follower) = (cluster.master(), cluster.follower());
     let (near, far) = (client(&cluster, master), client(&cluster, follower));
     run(async {
-        let holder = near.session(TTL).await.unwrap().lock("job").wait().await.unwrap();
-        let lock = far.session(TTL).await.unwrap().lock("job");
+        let holder = near.session(PATIENCE).await.unwrap().lock("job").wait().await.unwrap();
+        let lock = far.session(PATIENCE).await.unwrap().lock("job");
         let waiter = tokio::spawn(async move { lock.wait().await.unwrap() });
         await_waiters(&near, "job", 1).await;
         for other in cluster.others(follower) {
@@ -206,12 +207,13 @@ fn program_runs_under_a_lock_until_that_is_forced() {
 
 #[test]
 fn a_waiting_program_starts_after_warlock_admin_was_replaced() {
-    let cluster = Cluster::builder().founders(0).start();
+    let cluster = Cluster::builder().steady().founders(0).start();
     let (node, installed) = (cluster.node(1), cluster.directory().join("warlock-admin"));
     run_ok("cp", &[admin(), &installed]);
     let token = node.connect().text(&["LOCK.ACQUIRE", "job", "first", "PX", "600000"]);
     let mut command = Program::new(&installed);
-    command.args(["--addr", &node.client.to_string(), "lock", "job", "--", "sh", "-c", "exit 42"]);
+    command.args(["--addr", &node.client.to_string(), "lock", "job", "--ttl", "10m"]);
+    command.args(["--", "sh", "-c", "exit 42"]);
     let standby = Process::start(&mut command, &cluster.directory().join("standby.log"));
     run(await_waiters(&client(&cluster, 1), "job", 1));
     fs::remove_file(&installed).unwrap();

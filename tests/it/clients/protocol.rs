@@ -18,7 +18,7 @@ fn field<'a>(reply: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn hello_chooses_the_protocol_of_all_later_replies() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     for (node, mut client) in cluster.clients() {
         assert_eq!(client.ok(&["GET", "nothing"]), Value::Null);
@@ -45,7 +45,7 @@ fn hello_chooses_the_protocol_of_all_later_replies() {
 
 #[test]
 fn the_opening_words_of_clients_are_understood() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let (_, mut client) = cluster.clients().remove(0);
     for (command, expected) in [
         ("CLIENT SETINFO LIB-NAME tester", "OK"),
@@ -73,7 +73,7 @@ fn the_opening_words_of_clients_are_understood() {
 
 #[test]
 fn info_and_role_agree_on_the_master() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     for (node, mut client) in cluster.clients() {
         let info = client.text(&["INFO"]);
@@ -88,7 +88,7 @@ fn info_and_role_agree_on_the_master() {
 
 #[test]
 fn inline_commands_and_arrays_mix_in_one_connection() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let (_, mut client) = cluster.clients().remove(1);
     client.send_raw(b"SET inline \"two words\\x21\"\r\nGET inline\r\n").unwrap();
     client.queue(&["APPEND", "inline", "\r\n"]);
@@ -101,7 +101,7 @@ fn inline_commands_and_arrays_mix_in_one_connection() {
 
 #[test]
 fn time_is_the_same_on_all_nodes_and_never_runs_back() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     let mut clients = cluster.clients();
     let mut last = (0, 0);

@@ -52,6 +52,7 @@ fn a_node_down_during_a_hundred_thousand_writes_catches_up() {
 #[test]
 fn snapshots_keep_the_log_small_and_bring_a_node_up_that_was_down() {
     let mut cluster = Cluster::builder()
+        .patient()
         .set("wal.segment_bytes", &MIB.to_string())
         .set("wal.snapshot_after_bytes", &(2 * MIB).to_string())
         .start();

@@ -7,8 +7,8 @@ const SOME: u64 = 400;
 
 #[test]
 fn killing_the_master_loses_nothing_acknowledged() {
-    let mut cluster = Cluster::start();
-    let traffic = Traffic::start(4, &cluster.addresses());
+    let mut cluster = Cluster::patient();
+    let traffic = Traffic::patient(4, &cluster.addresses());
     for _ in 0..3 {
         traffic.await_acknowledged(SOME);
         let master = cluster.master();
@@ -27,11 +27,11 @@ fn killing_the_master_loses_nothing_acknowledged() {
 
 #[test]
 fn killing_a_follower_disturbs_no_client_of_other_nodes() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::patient();
     let follower = cluster.follower();
     let others: Vec<_> = cluster.others(follower);
     let addresses: Vec<_> = others.iter().map(|id| cluster.node(*id).client).collect();
-    let traffic = Traffic::start(4, &addresses);
+    let traffic = Traffic::patient(4, &addresses);
     traffic.await_acknowledged(SOME);
     cluster.node_mut(follower).kill();
     traffic.await_acknowledged(SOME);
@@ -45,8 +45,8 @@ fn killing_a_follower_disturbs_no_client_of_other_nodes() {
 
 #[test]
 fn killing_all_nodes_at_once_loses_nothing_acknowledged() {
-    let mut cluster = Cluster::start();
-    let traffic = Traffic::start(4, &cluster.addresses());
+    let mut cluster = Cluster::patient();
+    let traffic = Traffic::patient(4, &cluster.addresses());
     for _ in 0..2 {
         traffic.await_acknowledged(SOME);
         for node in &mut cluster.nodes {
@@ -65,8 +65,8 @@ fn killing_all_nodes_at_once_loses_nothing_acknowledged() {
 
 #[test]
 fn two_of_three_nodes_restart_and_go_on_without_the_third() {
-    let mut cluster = Cluster::start();
-    let traffic = Traffic::start(2, &cluster.addresses());
+    let mut cluster = Cluster::patient();
+    let traffic = Traffic::patient(2, &cluster.addresses());
     traffic.await_acknowledged(SOME);
     let ledger = traffic.stop();
     let master = cluster.master();
@@ -82,8 +82,8 @@ fn two_of_three_nodes_restart_and_go_on_without_the_third() {
 
 #[test]
 fn a_node_killed_over_and_over_always_comes_back() {
-    let mut cluster = Cluster::start();
-    let traffic = Traffic::start(2, &cluster.addresses());
+    let mut cluster = Cluster::patient();
+    let traffic = Traffic::patient(2, &cluster.addresses());
     let follower = cluster.follower();
     for _ in 0..10 {
         traffic.await_acknowledged(20);

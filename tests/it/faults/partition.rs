@@ -41,8 +41,8 @@ fn a_node_is_cut_off(cluster: &mut Cluster, cut: u16) {
     let register = Register::new("register");
     let others = cluster.others(cut);
     let addresses: Vec<_> = others.iter().map(|id| cluster.node(*id).client).collect();
-    assert!(matches!(register.raise(&mut cluster.node(cut).connect()), Fate::Done(_)));
     let mut before = cluster.node(cut).connect();
+    eventually("the node raises the register", || register.raise(&mut before).done());
     cluster.network().cut(cut);
     let traffic = Traffic::start(4, &addresses);
     traffic.await_acknowledged(SOME);
@@ -63,7 +63,7 @@ fn a_node_is_cut_off(cluster: &mut Cluster, cut: u16) {
     cluster.await_ready();
     let ledger = traffic.stop();
     for (_, mut client) in cluster.clients() {
-        assert!(matches!(register.read(&mut client), Fate::Done(_)));
+        eventually("the node reads the register", || register.read(&mut client).done());
     }
     ledger.check(&mut cluster.clients());
     cluster.await_agreement();

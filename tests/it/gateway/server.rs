@@ -17,6 +17,7 @@ fn one_node() -> Builder {
 #[test]
 fn foreign_pages_and_names_are_refused() {
     let cluster = one_node()
+        .steady()
         .set("client.advertise", "\"db.test:6379\"")
         .set("gateway.hosts", "\"api.test\"")
         .set("gateway.origins", "\"https://app.test\"")

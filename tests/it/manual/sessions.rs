@@ -20,7 +20,7 @@ redis-cli() {
 fn the_first_session_of_the_readme_prints_what_it_shows() {
     needs!("redis-cli");
     run_ok("redis-cli", &["--version"]);
-    let cluster = DevCluster::start(&[]);
+    let cluster = DevCluster::patient(&[]);
     let (mut script, mut shown) = (PRELUDE.to_owned(), String::new());
     for example in Page::read("README.md").section("First session") {
         if !example.starts_with("$ ") {
@@ -49,7 +49,7 @@ fn the_first_session_of_the_readme_prints_what_it_shows() {
 #[test]
 fn the_lock_and_session_examples_print_what_they_show() {
     needs!("redis-cli");
-    let cluster = Cluster::start();
+    let cluster = Cluster::steady();
     let page = concat!(
         include_str!("../../../docs/using/native-locks.md"),
         include_str!("../../../docs/using/locks.md"),

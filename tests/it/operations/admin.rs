@@ -1,8 +1,11 @@
 //! The operator's program against a real cluster.
 
+mod counted_backups;
+mod memory_limit;
 mod newer_backups;
 mod placement;
 mod quota;
+mod texts;
 mod top;
 
 use serde_json::Value as Json;
@@ -10,7 +13,7 @@ use warlock_tests::{Cluster, done, eventually, operate};
 
 #[test]
 fn status_shows_every_node_from_any_node() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     cluster.node(1).connect().ok(&["SET", "k", "v"]);
     cluster.await_agreement();

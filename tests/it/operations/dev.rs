@@ -35,7 +35,7 @@ fn allocated(path: &Path) -> u64 {
 
 #[test]
 fn the_ready_line_says_where_everything_is() {
-    let mut dev = DevCluster::start(&[]);
+    let mut dev = DevCluster::patient(&[]);
     let base = dev.base_port;
     let ports = |list: &[SocketAddr]| list.iter().map(SocketAddr::port).collect::<Vec<_>>();
     assert_eq!(ports(&dev.ready.clients), [base, base + 1, base + 2]);
@@ -64,7 +64,7 @@ fn the_ready_line_says_where_everything_is() {
 
 #[test]
 fn a_killed_node_is_reported_and_stays_dead_while_the_cluster_goes_on() {
-    let mut dev = DevCluster::start(&[]);
+    let mut dev = DevCluster::patient(&[]);
     let victim = eventually("the master is told", || {
         let output = dev.output();
         let line = output.lines().filter_map(|line| line.strip_prefix("master ")).next_back();
@@ -91,7 +91,7 @@ fn a_killed_node_is_reported_and_stays_dead_while_the_cluster_goes_on() {
 
 #[test]
 fn a_killed_node_is_restarted_when_asked_for() {
-    let mut dev = DevCluster::start(&["--restart"]);
+    let mut dev = DevCluster::patient(&["--restart"]);
     set(dev.ready.clients[0], "k", "v");
     dev.kill_node(2);
     let pid = eventually("the node is restarted", || {
@@ -118,7 +118,7 @@ fn data_in_a_directory_of_ones_own_is_kept() {
     let directory = TempDir::with_prefix("warlock-kept-").unwrap();
     let place = directory.path().join("new").display().to_string();
     for round in 0..2 {
-        let mut dev = DevCluster::start(&["--nodes", "1", "--data-dir", &place]);
+        let mut dev = DevCluster::patient(&["--nodes", "1", "--data-dir", &place]);
         assert_eq!(dev.ready.clients.len(), 1);
         let node = dev.ready.clients[0];
         assert_eq!(get(node, "k"), if round == 0 { "nil" } else { "v" });
@@ -132,7 +132,7 @@ fn data_in_a_directory_of_ones_own_is_kept() {
 fn a_cluster_starts_again_without_its_removed_node() {
     let directory = TempDir::with_prefix("warlock-kept-").unwrap();
     let place = directory.path().display().to_string();
-    let mut dev = DevCluster::start(&["--data-dir", &place]);
+    let mut dev = DevCluster::patient(&["--data-dir", &place]);
     let node = dev.ready.clients[0];
     set(node, "k", "v");
     let remove = |name: &str| {
@@ -164,7 +164,7 @@ fn a_cluster_starts_again_without_its_removed_node() {
 fn a_secured_cluster_starts_again() {
     let directory = TempDir::with_prefix("warlock-kept-").unwrap();
     let [place, file] = ["data", "admin"].map(|it| directory.path().join(it).display().to_string());
-    let mut dev = DevCluster::start(&["--nodes", "1", "--data-dir", &place]);
+    let mut dev = DevCluster::patient(&["--nodes", "1", "--data-dir", &place]);
     let node = dev.ready.clients[0].to_string();
     let enforce = ["--credentials", &file, "secure", "enforce", "--force"];
     for words in [&["secure", "init", "--out", &file][..], &enforce] {
@@ -185,7 +185,7 @@ fn a_secured_cluster_starts_again() {
 
 #[test]
 fn nodes_end_with_their_parent_however_it_ends() {
-    let mut dev = DevCluster::start(&[]);
+    let mut dev = DevCluster::patient(&[]);
     dev.kill_parent();
     eventually("no node outlives its cluster", || {
         let survivors = dev.survivors();

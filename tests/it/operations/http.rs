@@ -21,9 +21,18 @@ fn expect_starting(node: &Node, reason: &str) {
     assert!(!metrics.contains("warlock_keys"), "the number of keys is unknown: {metrics}");
 }
 
+#[track_caller]
+fn await_readiness(node: &Node) {
+    eventually("the node is ready", || {
+        let page = node.page("/readyz").map_err(|error| error.to_string())?;
+        if page.status == 200 { Ok(()) } else { Err(page.body) }
+    });
+}
+
 #[test]
 fn a_node_that_reads_its_disk_is_alive_and_not_ready() {
-    let mut cluster = Cluster::builder().founders(0).set("backend.kind", "\"disk\"").start();
+    let mut cluster =
+        Cluster::builder().patient().founders(0).set("backend.kind", "\"disk\"").start();
     let node = cluster.node_mut(1);
     node.connect().ok(&["SET", "k", "v"]);
     node.terminate();
@@ -58,8 +67,7 @@ fn health_readiness_and_status_follow_the_cluster() {
     let mut cluster = Cluster::start();
     for node in &cluster.nodes {
         assert_eq!(node.page("/healthz").unwrap().status, 200);
-        let ready = node.page("/readyz").unwrap();
-        assert_eq!(ready.status, 200, "{}", ready.body);
+        await_readiness(node);
         let page = node.page("/").unwrap();
         assert_eq!(page.status, 200);
         assert!(page.body.contains("<html") && page.body.contains("n3"), "{}", page.body);
@@ -80,10 +88,7 @@ fn health_readiness_and_status_follow_the_cluster() {
         cluster.node_mut(id).start();
     }
     cluster.await_ready();
-    eventually("the node is ready again", || {
-        let page = cluster.node(follower).page("/readyz").map_err(|error| error.to_string())?;
-        if page.status == 200 { Ok(()) } else { Err(page.body) }
-    });
+    await_readiness(cluster.node(follower));
 }
 
 #[test]
@@ -108,7 +113,7 @@ fn a_started_node_has_arrived_only_when_all_voters_reach_it() {
 
 #[test]
 fn only_the_status_page_needs_a_known_host_name() {
-    let cluster = Cluster::builder().nodes(1).set("tls.names", "\"db.test\"").start();
+    let cluster = Cluster::builder().steady().nodes(1).set("tls.names", "\"db.test\"").start();
     let get = |host, path| {
         Http::connect(cluster.node(1).http).unwrap().with_header("Host", host).get(path).status
     };
@@ -118,7 +123,7 @@ fn only_the_status_page_needs_a_known_host_name() {
 
 #[test]
 fn metrics_count_what_happens() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     let (_, mut client) = cluster.clients().remove(0);
     let before = cluster.node(master).metric("warlock_commands_applied_total").unwrap();

@@ -91,10 +91,10 @@ fn every_founder_is_replaced_and_no_client_notices() {
 
 #[test]
 fn a_master_that_leaves_hands_over_first() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::steady();
     let master = cluster.master();
     let others = cluster.others(master);
-    let traffic = Traffic::start(3, &[cluster.node(others[0]).client]);
+    let traffic = Traffic::patient(3, &[cluster.node(others[0]).client]);
     traffic.await_acknowledged(SOME);
     let text = done(cluster.node(master), &["leave"]);
     assert!(text.contains("done: "), "{text}");
@@ -294,8 +294,8 @@ fn what_would_be_is_shown_and_nothing_done() {
 
 #[test]
 fn a_node_that_is_reset_gets_everything_again() {
-    let mut cluster = Cluster::builder().set("wal.segment_bytes", "1048576").start();
-    let traffic = Traffic::start(3, &cluster.addresses()[..1]);
+    let mut cluster = Cluster::builder().patient().set("wal.segment_bytes", "1048576").start();
+    let traffic = Traffic::patient(3, &cluster.addresses()[..1]);
     traffic.await_acknowledged(10 * SOME);
     let reset = cluster.others(1).into_iter().max().unwrap();
     let text = done(cluster.node(reset), &["reset"]);

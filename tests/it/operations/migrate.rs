@@ -182,7 +182,7 @@ fn every_subcommand_leaves_an_old_directory_unchanged_and_names_migrate() {
 
 #[test]
 fn a_cluster_is_migrated_with_its_old_settings_and_keeps_its_old_files() {
-    let (mut cluster, expected) = unpack("cluster", Cluster::builder());
+    let (mut cluster, expected) = unpack("cluster", Cluster::builder().patient());
     let address = cluster.node(2).peer.to_string();
     for (id, flags) in [(2, &[][..]), (1, &["--join", &address]), (3, &["--join", &address])] {
         let node = cluster.node(id);

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value as Json;
 use warlock_support::{Root, needs};
-use warlock_tests::{Cluster, HeldThread, Redis, ServiceManager, done, eventually};
+use warlock_tests::{Builder, Cluster, HeldThread, Redis, ServiceManager, done, eventually};
 
 /// Patience of the watchdog in microseconds; the node is to be heard twice in it.
 const PATIENCE_USEC: u64 = 400_000;
@@ -15,8 +15,8 @@ const READY: &str = "READY=1";
 const STOPPING: &str = "STOPPING=1";
 
 /// Three nodes that are not started, each with a manager.
-fn prepare() -> (Cluster, [ServiceManager; 3]) {
-    let mut cluster = Cluster::builder().prepare();
+fn prepare(builder: Builder) -> (Cluster, [ServiceManager; 3]) {
+    let mut cluster = builder.prepare();
     let managers =
         [ServiceManager::at_path(), ServiceManager::in_the_abstract(), ServiceManager::at_path()];
     for (node, manager) in cluster.nodes.iter_mut().zip(&managers) {
@@ -25,8 +25,8 @@ fn prepare() -> (Cluster, [ServiceManager; 3]) {
     (cluster, managers)
 }
 
-fn start() -> (Cluster, [ServiceManager; 3]) {
-    let (mut cluster, mut managers) = prepare();
+fn start(builder: Builder) -> (Cluster, [ServiceManager; 3]) {
+    let (mut cluster, mut managers) = prepare(builder);
     for node in &mut cluster.nodes {
         node.start();
     }
@@ -38,7 +38,7 @@ fn start() -> (Cluster, [ServiceManager; 3]) {
 
 #[test]
 fn ready_is_told_when_the_node_serves_and_not_before() {
-    let (mut cluster, [mut first, mut second, unread]) = prepare();
+    let (mut cluster, [mut first, mut second, unread]) = prepare(Cluster::builder());
     cluster.node_mut(1).start();
     first.await_line(ALIVE, SOME);
     assert_eq!(first.count(READY), 0, "a node without a quorum serves nobody");
@@ -64,7 +64,7 @@ fn ready_is_told_when_the_node_serves_and_not_before() {
 
 #[test]
 fn status_follows_role_master_and_applied_slot() {
-    let (mut cluster, mut managers) = start();
+    let (mut cluster, mut managers) = start(Cluster::builder().steady());
     for _ in 0..2 {
         let master = cluster.master();
         cluster.node(master).connect().ok(&["SET", "k", "v"]);
@@ -91,7 +91,7 @@ fn status_follows_role_master_and_applied_slot() {
 
 #[test]
 fn stopping_is_told_before_another_node_leads() {
-    let (mut cluster, mut managers) = start();
+    let (mut cluster, mut managers) = start(Cluster::builder());
     let master = cluster.master();
     let manager = &mut managers[usize::from(master) - 1];
     manager.forget();
@@ -121,7 +121,7 @@ fn expect_restart(manager: &mut ServiceManager) {
 
 #[test]
 fn a_reset_does_not_report_stopping() {
-    let (mut cluster, mut managers) = start();
+    let (mut cluster, mut managers) = start(Cluster::builder().patient());
     cluster.await_company();
     let follower = cluster.follower();
     let manager = &mut managers[usize::from(follower) - 1];
@@ -182,7 +182,7 @@ fn sigterm_during_a_restart_ends_the_process() {
 #[test]
 fn a_node_whose_apply_loop_hangs_gives_no_sign_of_life() {
     needs!(Root, "python3");
-    let (cluster, [mut held, mut other, _]) = start();
+    let (cluster, [mut held, mut other, _]) = start(Cluster::builder());
     let node = cluster.node(1);
     // The core is the first thread of the process: its id is that of the process.
     let thread = HeldThread::hold(node.process_id());
@@ -201,7 +201,7 @@ fn a_node_whose_apply_loop_hangs_gives_no_sign_of_life() {
 
 #[test]
 fn a_node_that_stands_still_gives_no_sign_of_life() {
-    let (mut cluster, [mut held, mut other, _]) = start();
+    let (mut cluster, [mut held, mut other, _]) = start(Cluster::builder());
     cluster.node_mut(1).pause();
     held.forget();
     other.forget();

@@ -8,12 +8,12 @@ const SOME: u64 = 200;
 
 #[test]
 fn a_master_told_to_stop_hands_over_and_writes_go_on() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::patient();
     for _ in 0..3 {
         let master = cluster.master();
         let others = cluster.others(master);
         let addresses: Vec<_> = others.iter().map(|id| cluster.node(*id).client).collect();
-        let traffic = Traffic::start(4, &addresses);
+        let traffic = Traffic::patient(4, &addresses);
         traffic.await_acknowledged(SOME);
         let finished = cluster.node_mut(master).terminate();
         assert_eq!(finished.code, Some(0), "{}", finished.log);
@@ -32,7 +32,7 @@ fn a_master_told_to_stop_hands_over_and_writes_go_on() {
 
 #[test]
 fn a_follower_told_to_stop_ends_with_success() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::patient();
     let follower = cluster.follower();
     let finished = cluster.node_mut(follower).terminate();
     assert_eq!(finished.code, Some(0), "{}", finished.log);
@@ -43,8 +43,8 @@ fn a_follower_told_to_stop_ends_with_success() {
 
 #[test]
 fn all_nodes_told_to_stop_end_and_come_back_with_everything() {
-    let mut cluster = Cluster::start();
-    let traffic = Traffic::start(2, &cluster.addresses());
+    let mut cluster = Cluster::patient();
+    let traffic = Traffic::patient(2, &cluster.addresses());
     traffic.await_acknowledged(SOME);
     let ledger = traffic.stop();
     for node in &mut cluster.nodes {
@@ -60,7 +60,7 @@ fn all_nodes_told_to_stop_end_and_come_back_with_everything() {
 
 #[test]
 fn a_port_in_use_is_named_with_its_setting() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::patient();
     cluster.node_mut(3).kill();
     cluster.await_ready();
     let (taken, free) = (cluster.node(1), cluster.node(3));
@@ -78,7 +78,7 @@ fn a_port_in_use_is_named_with_its_setting() {
 
 #[test]
 fn logs_for_programs_are_one_object_in_a_line_to_the_end() {
-    let mut cluster = Cluster::builder().set("log.format", "\"json\"").start();
+    let mut cluster = Cluster::builder().patient().set("log.format", "\"json\"").start();
     cluster.node(1).connect().ok(&["SET", "secret-key", "secret-value"]);
     for node in &mut cluster.nodes {
         let finished = node.terminate();

@@ -12,7 +12,7 @@ const SOME: u64 = 300;
 fn roll(cluster: &mut Cluster, id: u16) {
     let others = cluster.others(id);
     let addresses: Vec<_> = others.iter().map(|id| cluster.node(*id).client).collect();
-    let traffic = Traffic::start(4, &addresses);
+    let traffic = Traffic::patient(4, &addresses);
     traffic.await_acknowledged(SOME);
     let finished = cluster.node_mut(id).terminate();
     assert_eq!(finished.code, Some(0), "{}", finished.log);
@@ -28,8 +28,8 @@ fn roll(cluster: &mut Cluster, id: u16) {
 
 #[test]
 fn a_cluster_is_restarted_node_by_node_under_load() {
-    let mut cluster = Cluster::start();
-    let traffic = Traffic::start(3, &cluster.addresses());
+    let mut cluster = Cluster::patient();
+    let traffic = Traffic::patient(3, &cluster.addresses());
     for id in 1..=3 {
         roll(&mut cluster, id);
     }
@@ -41,7 +41,7 @@ fn a_cluster_is_restarted_node_by_node_under_load() {
 
 #[test]
 fn a_file_of_an_unknown_format_is_refused_by_name() {
-    let mut cluster = Cluster::builder().nodes(1).start();
+    let mut cluster = Cluster::builder().patient().nodes(1).start();
     cluster.node(1).connect().ok(&["SET", "key", "value"]);
     cluster.node_mut(1).terminate();
     // Where each copy of the header or block starts, and its length.

@@ -11,7 +11,7 @@ use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 /// A node that does not accept within this time is not there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longer than the longest time that a node takes to answer anything, by its settings.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A connection to a node.
 #[derive(Debug)]
