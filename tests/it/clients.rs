@@ -19,5 +19,7 @@ mod one_server;
 mod protocol;
 mod rust;
 mod secured;
+mod slow_readers;
+mod starting;
 mod supervision;
 mod unix_socket;

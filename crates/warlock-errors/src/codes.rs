@@ -5,12 +5,12 @@ catalogue! {
     #[non_exhaustive]
     ErrorCode: &'static str,
     "Errors that clients receive" {
-        /// The node cannot reach a master with a majority, or is out of service. The command was
-        /// not executed.
+        /// The node cannot reach a master with a majority, lags too far, or is out of service. The
+        /// command was not executed.
         ClusterDown = "CLUSTERDOWN" => "Retry, or use another node. If it persists, run \
             `warlock-admin status` to see which nodes are down or have moved. If a majority is \
             permanently lost, see `warlockd recover --help`.",
-        /// The node does not have all data yet. The command was not executed.
+        /// The node starts, is closed, or repairs its data. The command was not executed.
         Loading = "LOADING" => "Retry, or use another node.",
         /// The command was not confirmed in time, or its reply was lost. It may or may not take
         /// effect.
@@ -129,6 +129,9 @@ catalogue! {
         TooManyBackups = "too-many-backups" => "Retry when one of them has finished.",
         /// The copy took so long that the node deleted its snapshot.
         BackupExpired = "backup-expired" => "Start the backup again.",
+        /// A backup was confirmed to a node that has sent none since its start.
+        NoBackupSent = "no-backup-sent" => "Confirm the backup to the node that sent it, or take \
+            another one.",
     }
     "Failures of warlock-admin" {
         /// The arguments are valid one by one, but do not fit together or do not fit the cluster.

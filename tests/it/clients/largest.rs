@@ -62,7 +62,7 @@ fn store_key(node: &Node) -> String {
 
 fn check(node: &Node, key: &str, rest: &str) {
     let mut client = connect(node);
-    // A node that is busy with such values may lag for seconds, and says `LOADING` meanwhile.
+    // A node that is busy with such values may lag for seconds, longer than a request waits.
     let mut read = |words: &[&str]| eventually("the node serves", || client.fate(words).done());
     let Value::Array(both) = read(&["MGET", "value", "rest"]) else { panic!("no array") };
     assert!(matches!(&both[0], Value::Bulk(value) if value.len() == VALUE_MAX));

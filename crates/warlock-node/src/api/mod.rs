@@ -5,6 +5,7 @@ pub mod notes;
 pub mod operations;
 pub mod queries;
 pub(crate) mod read_proof;
+pub mod readiness;
 pub(crate) mod replies;
 pub mod roles;
 pub mod shared;

@@ -14,6 +14,7 @@ use warlock_store::{ClockFreeReads, FEATURE_FLOOR, Reader};
 use warlock_wal::ClusterId;
 
 use super::read_proof::ReadProof;
+use super::readiness::Readiness;
 use crate::access::logins::Logins;
 use crate::access::opening::{Closure, Opening};
 use crate::access::openness::{Exposure, Openness, Port};
@@ -202,8 +203,10 @@ pub struct Shared {
     /// Set once the node belongs to a cluster.
     pub cluster: OnceLock<ClusterId>,
     /// The node has recovered from disk, gets on with what is decided, and its state is right.
-    /// Otherwise commands get `-LOADING`.
+    /// Otherwise commands wait, or get `-LOADING`.
     pub recovered: AtomicBool,
+    /// Decides which requests wait for the node.
+    pub readiness: Readiness,
     /// Somebody asked for a snapshot; the core takes it back when it begins one.
     pub snapshot_wanted: AtomicBool,
     /// The disks of so many voters are full that commands which need space are refused.
@@ -265,6 +268,7 @@ impl Shared {
             membership: Mutex::new(Arc::new(Membership::unknown())),
             cluster: OnceLock::new(),
             recovered: AtomicBool::new(false),
+            readiness: Readiness::default(),
             snapshot_wanted: AtomicBool::new(false),
             lacks_room: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
@@ -296,6 +300,13 @@ impl Shared {
     pub fn memory_max(&self) -> u64 {
         let own = || self.counters.activity.memory_max.load(Ordering::Relaxed);
         self.store.setting(|it| it.memory_max).unwrap_or_else(own)
+    }
+
+    /// The limit for reports: `None` if there is none.
+    #[must_use]
+    pub fn memory_limit(&self) -> Option<u64> {
+        let own = self.counters.activity.memory_max.load(Ordering::Relaxed);
+        self.store.setting(|it| it.memory_limit(own))
     }
 
     /// The cluster's date in microseconds, for reports. A node that has not heard the log clock
@@ -491,7 +502,7 @@ impl Report {
             connections: shared.connections.load(Ordering::Relaxed),
             keys: shared.store.statistics().keys(),
             used_bytes: shared.store.used_bytes(),
-            memory_max: shared.memory_max(),
+            memory_max: shared.memory_limit().unwrap_or(0),
             gateway: activity.gateway.get().copied(),
             etcd: activity.etcd.address.get().cloned(),
             etcd_peers,

@@ -43,7 +43,7 @@ pub struct Limits {
     pub output_soft: usize,
     /// Unsent replies of one connection, in bytes, past which it is closed.
     pub output_hard: usize,
-    /// Memory of all connections, in bytes: unfinished requests, commands that wait, and unsent
+    /// Allocated bytes of all connections: unfinished requests, commands that wait, and unsent
     /// replies. Each worker has an equal share. Past it the connection that has most is closed;
     /// past half of it [`Limits::output_crowded`] takes the place of [`Limits::output_soft`].
     pub memory: usize,
@@ -130,7 +130,7 @@ pub const ACL_LOG_WORD: usize = 1024;
 /// The least time between two lines about denials in the node's log.
 pub const DENIAL_LINE_PAUSE: Span = Span::from_millis(1000);
 
-/// Limit (connections): Length of a `CLIENT PAUSE`. A longer one is shortened. It may be a typo.
+/// Limit (connections): Length of a `CLIENT PAUSE`. The command gets `-ERR`. It may be a typo.
 pub const PAUSE_MAX: Span = Span::from_millis(3_600_000);
 
 /// The refusal of a connection beyond the limit.
@@ -224,6 +224,9 @@ pub const LISTING_SLICE: Span = Span::from_millis(1);
 
 /// To write a reply of so many bytes may take long.
 pub const HEAVY_REPLY: usize = 64 * 1024;
+
+/// How often a request is tried again while its node starts or lags.
+pub const HOLD_RETRY: Span = Span::from_millis(20);
 
 /// For so long after a reply that did not fit into memory, no long one is begun.
 pub const ROOM_PAUSE: Span = Span::from_millis(100);

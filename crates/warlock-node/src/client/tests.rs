@@ -12,6 +12,7 @@ mod dates;
 #[expect(dead_code, reason = "these tests answer the worker themselves")]
 mod desk;
 mod distance;
+mod holding;
 mod jobs;
 mod leases;
 mod listening;
@@ -38,7 +39,8 @@ use warlock_store::entry::{Caller, Entries, Head};
 
 use self::desk::{Desk, status};
 use super::limits::{
-    CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, LATE_ANSWER, Limits, SPARE_MAX, TURN_MAX,
+    CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, HOLD_RETRY, LATE_ANSWER, Limits, SPARE_MAX,
+    TURN_MAX,
 };
 use super::*;
 use crate as node_crate;
@@ -93,6 +95,24 @@ impl Desk {
         self.turn.begin();
         self.receive(format!("{lines}\r\n"));
         self.replies()
+    }
+
+    /// Retries a request that waits for the node in a turn after `span`, and gives the replies.
+    fn retry_after(&mut self, span: Span) -> String {
+        self.clock.set(self.turn.now.after(span).nanos());
+        self.turn.begin();
+        assert!(self.turn.retry_at().is_some_and(|at| at <= self.turn.now), "no retry is due");
+        self.turn.retry_held(&mut self.connection);
+        self.connection.advance(&mut self.turn);
+        self.connection.resume(&mut self.spans, &mut self.turn);
+        self.connection.assert_reason(&self.turn);
+        self.replies()
+    }
+
+    /// Sends a line, and gives its reply. One that waits for the node gets the request timeout.
+    fn ask_until_timeout(&mut self, line: &str) -> String {
+        let reply = self.ask(line);
+        if reply.is_empty() { self.retry_after(Limits::DEFAULT.answer) } else { reply }
     }
 
     /// Ends the turn, which sent commands to the log, and gives the connection their replies.
@@ -654,8 +674,7 @@ fn below_the_floor_nothing_is_read_or_reaches_the_log() {
         let mut desk = Desk::at_version(Limits::DEFAULT, version);
         desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
         for line in ["GET k", "SET k v", "WATCH k", "ACL SETUSER a", "CONFIG SET maxmemory 1mb"] {
-            desk.receive(format!("{line}\r\n"));
-            let reply = desk.replies();
+            let reply = desk.ask_until_timeout(line);
             assert!(reply.starts_with("-LOADING"), "{line} at version {version}: {reply}");
             assert!(desk.finish().is_empty(), "{line} at version {version}");
         }

@@ -173,6 +173,11 @@ impl Overview {
         node == self.local || member.is_some_and(|member| self.is_up(now, member))
     }
 
+    /// How long a member may be silent before it counts as down.
+    pub(crate) const fn down_after(&self) -> Span {
+        self.patience
+    }
+
     /// Records and logs the fault of a reachable node, or its end.
     pub(crate) fn note_fault(
         &mut self,

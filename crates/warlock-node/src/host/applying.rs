@@ -148,6 +148,7 @@ impl Host {
             self.shared.logins.note_users_known();
         }
         self.shared.recovered.store(true, Ordering::Release);
+        self.shared.readiness.set_intact(true);
         match self.applied() {
             Slot::FIRST => tracing::info!("begins without data"),
             applied => tracing::info!(%applied, "recovered from disk"),

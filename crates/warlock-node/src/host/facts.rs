@@ -10,11 +10,13 @@ use warlock_paxos::{
 
 use super::{Control, Effect, Host};
 use crate::api::roles::ToLeader;
+use crate::cluster::queries::Queries;
 use crate::health::divergence::Repair;
 use crate::health::events;
 use crate::health::overview::PeerFacts;
 use crate::snapshot::job::SnapshotJob;
 use crate::snapshot::policy::LogUse;
+use crate::status::{NodeStatus, State};
 
 impl Host {
     /// Records a peer's heartbeat.
@@ -198,6 +200,7 @@ impl Host {
         {
             self.enqueue(now, chunk, out);
         }
+        self.with_queries(now, out, Queries::inquire);
         self.propose(now, out);
     }
 
@@ -211,6 +214,21 @@ impl Host {
 
     pub(super) fn publish_status(&self, now: Instant) {
         self.health.publish_status(now, self.applied(), &self.snapshots.transfers);
+        self.shared.readiness.set_catching_up(self.is_catching_up(now));
+    }
+
+    /// Whether this node replays its log, looks for its first master, or fetches what it lacks.
+    fn is_catching_up(&self, now: Instant) -> bool {
+        let overview = &self.health.overview;
+        if overview.voters() == 0 || overview.is_excluded() || self.health.divergence.is_fenced() {
+            return false;
+        }
+        let Some(recovered) = self.runner.recovered() else { return true };
+        if overview.master().is_none() {
+            return now.since(recovered) < self.proposing.proposer.timeout();
+        }
+        let lags = |it: &NodeStatus| it.id == self.node.number() && it.state == State::Recovering;
+        self.shared.is_below_floor() || self.shared.status.lock().nodes.iter().any(lags)
     }
 
     pub(super) fn handle_timing(&mut self, now: Instant, timing: Timing) {
@@ -267,8 +285,10 @@ impl Host {
             }
             // A stalled node could not answer commands, although the cluster might execute them.
             let is_stalled = matches!(fault, Some((Fault::Behind, _)));
-            let serves = !is_stalled && !self.health.divergence.is_fenced();
-            self.shared.recovered.store(serves, Ordering::Release);
+            let is_intact =
+                self.runner.recovered().is_some() && !self.health.divergence.is_fenced();
+            self.shared.readiness.set_intact(is_intact);
+            self.shared.recovered.store(is_intact && !is_stalled, Ordering::Release);
         }
         if matches!(fault, Some((Fault::Contradicted | Fault::InDoubt, _))) {
             self.shared.counters.activity.divergences.fetch_add(1, Ordering::Relaxed);
@@ -286,6 +306,7 @@ impl Host {
         out: &mut Vec<Effect>,
     ) {
         let is_news = !self.health.divergence.is_fenced();
+        self.shared.readiness.set_intact(false);
         self.shared.recovered.store(false, Ordering::Release);
         match self.health.divergence.fence(now, fault, right, self.snapshots.log.covered()) {
             Repair::Recompute => self.health.recompute(&fault.to_string(), out),

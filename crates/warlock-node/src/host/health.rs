@@ -78,6 +78,7 @@ impl Health {
 
     /// Restarts the node, so that it rebuilds its state from its disk.
     pub(super) fn recompute(&mut self, why: &str, out: &mut Vec<Effect>) {
+        self.shared.readiness.set_intact(false);
         self.shared.recovered.store(false, Ordering::Release);
         if self.divergence.begin_restart() {
             tracing::error!("{why}: this node restarts and rebuilds its state from disk");

@@ -127,6 +127,10 @@ impl Host {
         log_bytes: u64,
     ) -> Self {
         shared.counters.activity.locks.resume(machine.applier());
+        shared.readiness.set_catching_up(options.overview.voters() > 0);
+        if options.overview.membership().everyone()[..] != [options.node] {
+            shared.readiness.set_pauses_known_until(None);
+        }
         Self {
             node: options.node,
             workers: Workers::new(machine.workers(), Arc::clone(&shared)),

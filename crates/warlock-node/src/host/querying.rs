@@ -4,7 +4,7 @@ use warlock_paxos::{Instant, NodeId};
 
 use super::{Effect, Host, answer_all};
 use crate::api::notes::{Note, NoteKind};
-use crate::cluster::queries::{Actions, Queries, Situation};
+use crate::cluster::queries::{Actions, FOREVER, Queries, Situation};
 
 impl Host {
     /// Handles a new connection to a peer, after [`Self::note_peer`].
@@ -26,12 +26,20 @@ impl Host {
             local: self.node,
             membership,
             heard: members.filter(|node| self.health.overview.answers(now, *node)).collect(),
+            has_master: self.health.overview.master().is_some(),
+            down_after: self.health.overview.down_after(),
             round_trip: self.health.overview.round_trips().longest(),
             chunks: self.proposing.proposer.progress(),
             has_uncounted: !self.proposing.uploads.is_idle()
                 || self.proposing.resumer.has_running(),
         };
         let Actions { notes, answers } = act(&mut self.operating.queries, &situation);
+        // An excluded node refuses commands at once.
+        let known_until = match self.health.overview.is_excluded() {
+            true => Some(FOREVER),
+            false => self.operating.queries.pauses_known_until(),
+        };
+        self.shared.readiness.set_pauses_known_until(known_until);
         for (to, body) in notes {
             out.push(Effect::SendNote { to, note: Note { kind: NoteKind::Clients, body } });
         }

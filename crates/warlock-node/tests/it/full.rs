@@ -76,9 +76,10 @@ fn a_node_that_gets_no_further_takes_nothing_that_it_could_never_answer() {
     rig.expect("SET k v\r\n", "+OK\r\n");
     rig.find_fault(Some(Fault::Behind));
     let replies = rig.replies("INCR n\r\nGET k\r\n");
-    assert_eq!(replies.matches("-LOADING ").count(), 2, "{replies}");
+    assert_eq!(replies.matches("-CLUSTERDOWN ").count(), 2, "{replies}");
+    rig.send("INCR n\r\nGET k\r\n");
     rig.find_fault(None);
-    rig.expect("INCR n\r\nGET k\r\n", ":1\r\n$1\r\nv\r\n");
+    rig.expect("", ":1\r\n$1\r\nv\r\n");
 }
 
 #[test]

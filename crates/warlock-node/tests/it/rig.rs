@@ -162,12 +162,18 @@ impl Rig {
         self.replies_of(bytes, 1)
     }
 
-    fn replies_of(&mut self, bytes: &str, length: usize) -> String {
+    /// Sends commands, and lets no time pass.
+    pub(crate) fn send(&mut self, bytes: &str) {
         self.turn.begin();
         self.connection.receive(bytes.as_bytes(), &mut self.spans, &mut self.turn);
         self.ask();
+    }
+
+    fn replies_of(&mut self, bytes: &str, length: usize) -> String {
+        self.send(bytes);
         let mut replies = Vec::new();
         for step in 0..STEPS_MAX {
+            self.retry_held();
             self.settle();
             self.connection.flush(&mut replies, &mut self.turn).expect("a vector takes all");
             if replies.len() >= length {
@@ -240,6 +246,16 @@ impl Rig {
         let log = LogUse { written: self.wal.stats().bytes_written, held: self.wal.bytes() };
         let ballot = self.ballot;
         self.with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
+    }
+
+    /// Gives a request that waits for the node another turn.
+    fn retry_held(&mut self) {
+        if self.turn.retry_at().is_some() {
+            self.turn.begin();
+            self.turn.retry_held(&mut self.connection);
+            self.connection.advance(&mut self.turn);
+            self.ask();
+        }
     }
 
     /// Lets time pass until a role wants to act.

@@ -16,6 +16,7 @@ use std::{mem, thread};
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
+use warlock_bridge::budget::ClientMemory;
 use warlock_node::api::worker::{Answer, WorkerRequest};
 use warlock_node::client::{Awaited, Connection, Polling, Reads, Turn};
 use warlock_paxos::{Instant, Span};
@@ -24,7 +25,9 @@ use warlock_wal::AnchoredPath;
 
 use super::answers::{AnswerQueue, Arrival};
 use super::gathering::Gathering;
-use super::limits::{CLOSES_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
+use super::limits::{
+    CLOSES_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, MEMORY_STEP, READ_LENGTH,
+};
 use super::socket::{Served, Socket};
 use super::sockets::{Sockets, Work};
 use super::stream::Stream;
@@ -49,6 +52,9 @@ pub(super) struct Worker {
     data_dir: AnchoredPath,
     asks: UnboundedSender<WorkerRequest>,
     waiters: Arc<Waiters>,
+    memory: Arc<ClientMemory>,
+    /// The bytes that `memory` has for this worker.
+    published_memory: usize,
     /// The thread that runs reads on the backing Redis, if there is one.
     passer: Option<Sender<Reads>>,
     sockets: Sockets,
@@ -78,6 +84,7 @@ impl Worker {
         data_dir: AnchoredPath,
         asks: UnboundedSender<WorkerRequest>,
         waiters: Arc<Waiters>,
+        memory: Arc<ClientMemory>,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKE)?;
@@ -95,6 +102,8 @@ impl Worker {
             data_dir,
             asks,
             waiters,
+            memory,
+            published_memory: 0,
             sockets: Sockets::default(),
             turn,
             spare_list: Vec::new(),
@@ -119,6 +128,7 @@ impl Worker {
             }
             self.await_events(&mut events);
             self.turn.begin();
+            self.turn.note_memory_of_apis(self.memory.of_apis());
             self.note_events(&events);
             // Whatever it was woken for is looked at now.
             self.woken = false;
@@ -139,6 +149,7 @@ impl Worker {
             }
             self.shake_hands();
             self.sweep();
+            self.publish_memory();
             if self.turn.stopping && self.sockets.is_empty() {
                 return;
             }
@@ -223,7 +234,8 @@ impl Worker {
         let deadline = self.halt.deadline();
         let held = self.turn.held_until();
         let paused = self.turn.paused_until();
-        let wake = Instant::earliest([deadline, self.next_sweep, held, paused])?;
+        let retry = self.turn.retry_at();
+        let wake = Instant::earliest([deadline, self.next_sweep, held, paused, retry])?;
         // Rounded up: waking a moment before the deadline would only mean to sleep again.
         Some(Duration::from_nanos(wake.since(clock::now()).nanos()) + Duration::from_millis(1))
     }
@@ -281,9 +293,16 @@ impl Worker {
 
     fn take_answers(&mut self) {
         self.queue.drain_into(&mut self.answers);
-        for answer in self.answers.drain(..) {
+        let mut answers = mem::take(&mut self.answers);
+        for answer in answers.drain(..) {
             self.turn.take_answer(answer, &mut self.sockets);
+            if self.turn.must_count_memory() {
+                self.sockets.count_touched();
+                self.free_memory();
+            }
         }
+        self.answers = answers;
+        self.turn.retry_held(&mut self.sockets);
         // Only now, because a deferred read may need the last of the replies.
         for work in [Work::Flush, Work::Push] {
             for index in 0..self.sockets.listed(work).len() {
@@ -522,6 +541,19 @@ impl Worker {
         }
     }
 
+    /// Tells the gateway and the etcd API what the Redis clients of this worker hold.
+    fn publish_memory(&mut self) {
+        let held = self.sockets.memory_of_clients() / MEMORY_STEP * MEMORY_STEP;
+        if held != self.published_memory {
+            self.memory.note_worker(mem::replace(&mut self.published_memory, held), held);
+        }
+    }
+
+    /// Has the gateway and the etcd API close stalled connections, while they hold much.
+    fn reclaim_from_apis(&self) {
+        while self.memory.of_apis() > self.turn.front.limits.memory / 4 && self.memory.reclaim() {}
+    }
+
     fn plan_sweep(&mut self) {
         self.next_sweep.get_or_insert(self.turn.now.after(SWEEP));
     }
@@ -535,7 +567,7 @@ impl Worker {
             return;
         }
         self.next_sweep = None;
-        let mut watch = self.turn.front.tuning.idle_max().is_some();
+        let (mut watch, mut is_starved) = (self.turn.front.tuning.idle_max().is_some(), false);
         for place in self.sockets.places() {
             let Some(socket) = self.sockets.get(place) else { continue };
             socket.connection.check_progress(&self.turn);
@@ -548,7 +580,7 @@ impl Worker {
             watch |= socket.connection.unsent() > 0 || socket.is_leaving();
             watch |= socket.connection.is_spare() || socket.connection.awaits_log();
             watch |= socket.connection.awaits_login() || socket.stream.is_shaking();
-            watch |= socket.connection.awaits_room();
+            is_starved |= socket.connection.awaits_room();
             if excess.is_some() || socket.has_left(self.turn.now) {
                 self.close(place, excess);
             } else if socket.stream.is_overdue(self.turn.now) {
@@ -557,7 +589,10 @@ impl Worker {
         }
         // A client may have stopped reading replies that were spared.
         self.free_memory();
-        if watch {
+        if is_starved {
+            self.reclaim_from_apis();
+        }
+        if watch || is_starved {
             self.plan_sweep();
         }
         self.work_off(Work::Flush, Self::flush);

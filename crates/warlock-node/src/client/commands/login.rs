@@ -59,7 +59,10 @@ pub(super) fn log_in(
     let (access, node) = (Arc::clone(call.connection.login.access()), call.node);
     let patience = Patience::Waits(call.connection.login.take_wait());
     let (state, address) = (&*call.connection, call.connection.client.peer().ip());
-    if !access.has_users() && !has_learned(call) {
+    // The rest of the log on disk may revoke the login.
+    let replays_users = node.is_loading
+        && node.shared.logins.restrictions.are_ahead(node.shared.store.next_slot(), true);
+    if replays_users || (!access.has_users() && !has_learned(call)) {
         return Err(UNLEARNED.into());
     }
     let verdict = if is_repeated {

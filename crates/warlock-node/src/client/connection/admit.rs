@@ -46,11 +46,11 @@ pub(super) fn admit(
     if let Some(closure) = turn.conditions.closure()
         && !(state.login.origin().is_local && passes_locally(closure, command, request))
     {
-        return Err(format!("LOADING {}", closure.reason()).into());
+        return Err(Refusal::Loading(format!("LOADING {}", closure.reason())));
     }
     if !command.is_on_data() && is_open_too_early(&state.login, turn) && !spec.has(Property::Quits)
     {
-        return Err(LOADING.to_owned().into());
+        return Err(Refusal::Loading(LOADING.to_owned()));
     }
     state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
     if spec.group == Group::Etcd
@@ -66,7 +66,7 @@ pub(super) fn admit(
         )));
     }
     if turn.conditions.is_loading() && !runs_while_loading(command, turn) {
-        return Err(LOADING.to_owned().into());
+        return Err(Refusal::Loading(LOADING.to_owned()));
     }
     if turn.front.identity.pose == Pose::Cluster
         && let Some(moved) = redirection(spec, request, state, NodeView::of(turn))

@@ -36,6 +36,7 @@ impl Turn {
         match answer {
             Answer::Replies(replies) => {
                 courier.turn.batcher.answered(replies.count(), courier.turn.now);
+                courier.turn.memory.charge(replies.length());
                 let mut gathered = Gathered::default();
                 replies.reports.iter().for_each(|report| courier.report(report));
                 replies.deliver(|delivery| match delivery {
@@ -77,6 +78,14 @@ impl Turn {
         let tracked_max = courier.turn.tracked_max();
         if courier.turn.tracked.overflows(courier.turn.subscribers.bound(), tracked_max) {
             courier.invalidate_all();
+        }
+    }
+
+    /// Touches the connections whose requests wait for the node, if they are due to try again.
+    /// Call it in every turn, with the answers of the host.
+    pub fn retry_held(&mut self, connections: &mut impl Connections) {
+        for id in self.holds.take_due(self.now).into_iter().flatten() {
+            connections.touch(id, true);
         }
     }
 }

@@ -242,6 +242,11 @@ impl Connection {
         self.pipeline.output.check_progress(turn.now);
     }
 
+    /// Frees the memory that its unsent replies do not need.
+    pub fn release_memory(&mut self) {
+        self.pipeline.output.release_memory();
+    }
+
     /// Answers overdue commands with `-UNKNOWN`, and returns whether there were any. Call it
     /// periodically while commands await the log.
     pub fn give_up(&mut self, turn: &mut Turn) -> bool {
@@ -255,7 +260,7 @@ impl Connection {
         summary.marks = summary.marks.with(Mark::Paused, is_paused);
         let usage = Usage {
             summary,
-            input: self.input.len() + self.pipeline.buffered_bytes(),
+            input: self.input.len() + self.pipeline.buffered_bytes() + self.pipeline.output.held(),
             output: self.unsent(),
             waiting: self.pipeline.unanswered(),
         };
@@ -346,7 +351,7 @@ impl Connection {
         matches!(self.pipeline.reason(), Some(Reason::Login(_)))
     }
 
-    /// Whether a read waits for memory. The owner then checks [`Self::may_resume`] periodically.
+    /// Whether a reply waits for memory. The owner then checks [`Self::may_resume`] periodically.
     #[must_use]
     pub const fn awaits_room(&self) -> bool {
         matches!(self.pipeline.reason(), Some(Reason::Memory(_)))
@@ -358,17 +363,25 @@ impl Connection {
         self.pipeline.output.pending()
     }
 
-    /// Bytes of incomplete requests, waiting requests, and unfinished or unsent replies.
+    /// Allocated bytes of incomplete and waiting requests, and of unfinished and unsent replies.
     #[must_use]
     pub fn memory(&self) -> usize {
         let requests = self.input.capacity() + self.pipeline.buffered_bytes();
-        requests + self.parser.memory() + self.pipeline.ongoing.memory().1 + self.unsent()
+        let replies = self.pipeline.ongoing.memory().1 + self.pipeline.output.memory();
+        requests + self.parser.memory() + replies
     }
 
     /// The part of that memory which holds replies of the log that the client is reading.
     #[must_use]
     pub fn draining(&self, turn: &Turn) -> usize {
-        if self.pipeline.output.is_draining(turn.now) { self.unsent() } else { 0 }
+        let output = &self.pipeline.output;
+        if output.is_draining(turn.now) { output.memory() } else { 0 }
+    }
+
+    /// Whether it is a link of the gateway or the etcd API.
+    #[must_use]
+    pub const fn is_link(&self) -> bool {
+        self.pipeline.state.login.origin().is_gateway
     }
 
     /// Whether the client stopped sending in the middle of a request.
@@ -428,7 +441,8 @@ impl Connection {
         if self.is_spare() && turn.now.since(self.began) > SPARE_MAX && pipeline.is_quiet() {
             return Some("it is over client.connections_max, and its time is up");
         }
-        if pipeline.state.login.is_overdue(turn.now, self.is_throttled()) {
+        let is_held = pipeline.reason() == Some(Reason::Node);
+        if !is_held && pipeline.state.login.is_overdue(turn.now, self.is_throttled()) {
             return Some("it has not logged in within 10 seconds");
         }
         let idle = turn.now.since(self.client().seen().max(pipeline.output.last_sent()));

@@ -7,6 +7,7 @@
 mod data;
 mod deferral;
 mod exec;
+mod holding;
 mod jobs;
 mod local;
 mod order;
@@ -21,7 +22,7 @@ mod waiting;
 
 use std::sync::Arc;
 
-use warlock_paxos::mutant;
+use warlock_paxos::{Instant, mutant};
 use warlock_resp::ReplyWriter;
 use warlock_store::Class;
 
@@ -72,6 +73,8 @@ pub(crate) struct Pipeline {
     pub(super) closing: Closing,
     /// Why the first deferred request waits, or the next command of a transaction.
     reason: Option<Reason>,
+    /// Since when the deferred requests have waited for the node, against the request timeout.
+    held_since: Option<Instant>,
 }
 
 impl Pipeline {
@@ -96,6 +99,7 @@ impl Pipeline {
             subscriptions: Subscriptions::default(),
             closing: Closing::default(),
             reason: None,
+            held_since: None,
         }
     }
 
@@ -143,6 +147,7 @@ impl Pipeline {
         }
         self.tentative.drop_requests();
         self.standing = Standing::Unasked;
+        self.held_since = None;
         self.ongoing.end_listing();
         self.read_grant.revoke();
     }
@@ -167,13 +172,13 @@ impl Pipeline {
     }
 
     /// Handles the end of the client's stream. Returns whether its requests were dropped, because
-    /// `CLIENT PAUSE` or the scheduler holds them and the client may have given up.
+    /// `CLIENT PAUSE`, the scheduler or the node holds them and the client may have given up.
     pub(super) fn hang_up(&mut self, turn: &mut Turn) -> bool {
         self.report_hang_up(turn);
         self.withdraw_wait(turn);
         let has_writes = self.deferred.as_ref().is_some_and(|deferred| deferred.has_barrier());
         let will_pause = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read });
-        let is_paused = self.reason == Some(Reason::Pause)
+        let is_paused = matches!(self.reason, Some(Reason::Pause | Reason::Node))
             || self.has_waited_long(turn.now)
             || (will_pause && !self.wait.is_for_host());
         if is_paused {
@@ -267,7 +272,6 @@ impl Pipeline {
             + self.tentative.bytes()
             + self.state.transaction.queued_bytes()
             + self.in_flight.queued_bytes()
-            + self.output.held()
             + self.ongoing.memory().0
     }
 

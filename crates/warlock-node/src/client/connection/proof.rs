@@ -78,7 +78,7 @@ pub(super) fn proof_needed(
 pub(super) fn unproven(state: &ConnectionState, route: Route, turn: &Turn) -> String {
     let unready = turn.shared.status.lock().unready.clone();
     match (unready.filter(|_| state.login.is_let_in()), route == Route::Read) {
-        _ if turn.conditions.is_loading() => LOADING.to_owned(),
+        _ if turn.conditions.is_loading() && !turn.conditions.is_lagging() => LOADING.to_owned(),
         (Some(reason), true) => format!("CLUSTERDOWN {reason}"),
         (Some(reason), false) => format!("CLUSTERDOWN {reason}; the command was not executed"),
         (None, true) => NO_MASTER.to_owned(),

@@ -223,6 +223,11 @@ impl ReadGrant {
         self.stage == Stage::Idle
     }
 
+    /// Whether the first deferred request has waited for a ticket in vain.
+    pub(super) const fn is_refused(&self) -> bool {
+        matches!(self.stage, Stage::Answered { allowed: false, .. })
+    }
+
     pub(super) const fn is_answered(&self) -> bool {
         matches!(self.stage, Stage::Answered { .. })
     }

@@ -5,6 +5,7 @@ use std::mem;
 
 use warlock_paxos::{Span, mutant};
 use warlock_resp::Request;
+use warlock_resp::text::quote;
 use warlock_store::access::{Act, Denial};
 use warlock_store::{Class, CommandSpec, Context, Directive, Flag, Group, Property};
 
@@ -87,7 +88,8 @@ pub(super) fn track_reads(
 
 /// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.
 pub(super) fn record(act: &Act, turn: &mut Turn) {
-    tracing::info!(user = ?act.user, address = act.address, act = ?act.text, "administrative act");
+    let (user, text) = (quote(&act.user), quote(&act.text));
+    tracing::info!(user, address = act.address, act = text, "administrative act");
     if !turn.shared.is_below_floor() {
         turn.batcher.ask(|_| WorkerRequest::Write(Chunk::of(Directive::Admin(&act.encode()))));
     }
@@ -110,7 +112,7 @@ pub(super) fn note_denial(
 /// Records why a request was not admitted, and returns the error reply.
 pub(super) fn note_refusal(state: &ConnectionState, refusal: Refusal, turn: &Turn) -> String {
     match refusal {
-        Refusal::Other(text) => text,
+        Refusal::Loading(text) | Refusal::Other(text) => text,
         Refusal::Barred(bar) => {
             if matches!(bar, Bar::Protected | Bar::NoTls) {
                 turn.front.denials.note_barred(&state.client, bar.text(), turn.now);

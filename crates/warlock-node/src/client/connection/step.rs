@@ -26,6 +26,8 @@ pub(crate) enum Reason {
     Permit,
     /// `CLIENT PAUSE` holds the request.
     Pause,
+    /// The node starts or lags, and is not ready for the request.
+    Node,
     /// The connection has yielded to the others, or the request has to run again.
     Yield,
     /// The client has to read its replies first.
@@ -43,6 +45,8 @@ pub(super) enum WakeUp {
     Answer,
     /// The end of a pause, at which the worker advances all its connections.
     Orders,
+    /// The worker's next retry of the requests that wait for the node.
+    Retry,
     /// The next turn in which the output has room.
     Turn,
     /// The first such turn from this time on.
@@ -60,6 +64,7 @@ impl Reason {
         match self {
             Self::Order | Self::Host | Self::ReadIndex | Self::Permit => WakeUp::Answer,
             Self::Pause => WakeUp::Orders,
+            Self::Node => WakeUp::Retry,
             Self::Yield | Self::Output => WakeUp::Turn,
             Self::Memory(at) | Self::Login(at) => WakeUp::At(at),
         }

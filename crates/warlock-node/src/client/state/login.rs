@@ -80,6 +80,8 @@ enum Credential {
 pub(crate) enum Refusal {
     Barred(Bar),
     Denied(Denial),
+    /// The node does not have the state for it yet: the error reply, unless the request waits.
+    Loading(String),
     /// For a reason that has nothing to do with the user: the error reply.
     Other(String),
 }

@@ -57,7 +57,7 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        Self {
+        let mut cluster = Self {
             members: (0..3).map(Member::new).collect(),
             membership: Membership::new(View::new(1), (0..3).map(node)),
             millis: 0,
@@ -68,7 +68,10 @@ impl Cluster {
             chance: None,
             delay: 0,
             travelling: VecDeque::new(),
-        }
+        };
+        (0..3).for_each(|index| cluster.host(index, Queries::inquire));
+        cluster.deliver();
+        cluster
     }
 
     /// A cluster whose third member is cut off.
@@ -135,13 +138,24 @@ impl Cluster {
     /// Plays the host of a member, and then its worker.
     fn host(&mut self, index: usize, act: impl FnOnce(&mut Queries, &Situation<'_>) -> Actions) {
         let is_heard = |other: &usize| !(self.are_cuts_known && self.is_cut(index, *other));
-        let heard = (0..3).filter(is_heard).map(node).collect();
+        let heard: Vec<_> = (0..3).filter(is_heard).map(node).collect();
+        let (has_master, down_after) = (heard.len() > 1, Span::from_millis(400));
         let Member { desk, queries, chunks } = &mut self.members[index];
         let (now, local, membership) = (desk.turn.front.now(), node(index), &self.membership);
         let (round_trip, chunks) = (Span::from_millis(2 * self.delay), *chunks);
-        let at =
-            Situation { now, local, membership, heard, round_trip, chunks, has_uncounted: false };
+        let at = Situation {
+            now,
+            local,
+            membership,
+            heard,
+            has_master,
+            down_after,
+            round_trip,
+            chunks,
+            has_uncounted: false,
+        };
         let Actions { notes, answers } = act(queries, &at);
+        desk.turn.shared.readiness.set_pauses_known_until(queries.pauses_known_until());
         self.notes
             .extend(notes.into_iter().map(|(to, it)| (index, usize::from(to.number()) - 1, it)));
         desk.turn.begin();
@@ -351,6 +365,93 @@ fn a_member_that_returns_or_restarts_is_paused_for_the_time_that_is_left() {
     assert_eq!(cluster.ask(1, "CLIENT UNPAUSE SCOPE NODE"), OK);
     cluster.pass(1000);
     assert_eq!(cluster.pauses(), [Some(5000), None, Some(5000)]);
+}
+
+impl Cluster {
+    /// Whether a member would send a write to the log now, if it followed no pause.
+    fn knows_pauses(&self, index: usize) -> bool {
+        let turn = &self.members[index].desk.turn;
+        turn.shared.readiness.knows_pauses(turn.front.now())
+    }
+
+    /// Delivers notes one by one. A member must never be ready for writes without the pause.
+    fn deliver_during_pause(&mut self, index: usize) {
+        while let Some((from, to, body)) = self.next_note() {
+            if !self.is_cut(from, to) {
+                self.host(to, |queries, at| queries.handle_note(at, node(from), &body));
+            }
+            assert!(!self.knows_pauses(index) || self.pauses()[index].is_some());
+        }
+    }
+
+    fn restart(&mut self, index: usize) {
+        self.members[index] = Member::new(index);
+        self.members[index].desk.clock.set(Span::from_millis(self.millis).nanos());
+        self.host(index, Queries::inquire);
+        assert!(!self.knows_pauses(index));
+    }
+}
+
+#[test]
+fn members_that_restart_together_serve_only_after_they_have_learnt_of_the_pause() {
+    let mut cluster = Cluster::new();
+    assert_eq!(cluster.ask(0, "CLIENT PAUSE 5000 WRITE"), OK);
+    cluster.pass(1000);
+    cluster.restart(1);
+    cluster.restart(2);
+    // The two are a majority, and hear each other first.
+    (cluster.cuts, cluster.are_cuts_known) = (vec![[0, 1], [0, 2]], false);
+    cluster.deliver_during_pause(2);
+    assert!(!cluster.knows_pauses(2));
+    cluster.heal();
+    cluster.host(2, Queries::inquire);
+    cluster.deliver_during_pause(2);
+    assert!(cluster.knows_pauses(2));
+    assert_eq!(cluster.pauses()[2], Some(5000));
+}
+
+#[test]
+fn a_member_that_was_cut_off_or_stood_still_asks_for_the_pause_before_it_serves() {
+    for has_stood_still in [false, true] {
+        let mut cluster = Cluster::of_two();
+        assert_eq!(cluster.ask(0, "CLIENT PAUSE 5000 WRITE"), OK);
+        if has_stood_still {
+            cluster.millis += 1000;
+            cluster.members[2].desk.clock.set(Span::from_millis(cluster.millis).nanos());
+        } else {
+            cluster.pass(1000);
+        }
+        cluster.cuts.clear();
+        assert!(!cluster.knows_pauses(2));
+        cluster.host(2, Queries::inquire);
+        cluster.deliver_during_pause(2);
+        assert!(cluster.knows_pauses(2));
+    }
+}
+
+#[test]
+fn a_majority_serves_without_the_third_member_after_a_restart() {
+    let mut cluster = Cluster::of_two();
+    cluster.restart(0);
+    cluster.restart(1);
+    cluster.pass(TICK);
+    assert_eq!([0, 1, 2].map(|index| cluster.knows_pauses(index)), [true, true, false]);
+}
+
+#[test]
+fn a_peer_that_lists_no_pauses_gets_a_round_trip_to_repeat_them() {
+    let mut cluster = Cluster::new();
+    cluster.restart(2);
+    for is_enough in [false, true] {
+        cluster.notes.clear();
+        let at = Span::from_millis(cluster.millis).nanos();
+        let hears =
+            format!("{{\"Hears\":{{\"id\":{{\"node\":0,\"at\":{at}}},\"nodes\":[1,3]}}}}\n");
+        cluster.host(2, |it, at| it.handle_note(at, node(0), &hears.into()));
+        assert_eq!(cluster.knows_pauses(2), is_enough);
+        cluster.millis += TICK;
+        cluster.members[2].desk.clock.set(Span::from_millis(cluster.millis).nanos());
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod opening;
 mod origins;
 mod revocations;
 mod shared;
+mod starting;
 mod tracking;
 
 use warlock_paxos::Slot;
@@ -258,7 +259,7 @@ fn a_node_that_has_not_learned_the_users_does_not_take_them_for_none() {
     desk.follow(None);
     desk.reconnect([10, 0, 0, 1], Origin { is_local: false, ..Origin::default() });
     for line in ["AUTH x", "AUTH default x", "AUTH bob secret"] {
-        assert!(desk.ask(line).starts_with("-LOADING"), "{line}");
+        assert!(desk.ask_until_timeout(line).starts_with("-LOADING"), "{line}");
     }
     assert_eq!(desk.ask("READONLY ANY"), OK);
     for line in ["GET k", "MONITOR", "WARLOCK BACKUP", "SET k v"] {
@@ -284,7 +285,7 @@ fn a_node_that_replays_its_log_is_not_open_until_it_reaches_the_users() {
         shared.logins.restrictions.note(Slot::new(2), &entries, &mut desk.spans);
         shared.recovered.store(false, Ordering::Relaxed);
         desk.reconnect([10, 0, 0, 1], Origin { is_local, ..Origin::default() });
-        assert!(desk.ask("INFO").starts_with(before));
+        assert!(desk.ask_until_timeout("INFO").starts_with(before));
         desk.change(change);
         assert!(desk.ask("INFO").starts_with(after));
     }

@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::Slot;
+use warlock_paxos::{Instant, Slot};
 use warlock_resp::Request;
 use warlock_store::{Class, CommandSpec, FEATURE_VERSION, Wrapper};
 
@@ -12,7 +12,7 @@ use crate::access::opening::Closure;
 use crate::api::shared::Shared;
 use crate::status::NodeStatus;
 
-/// The error for a command on data while the node is catching up. Clients retry it by themselves.
+/// The error for a command on data while the node lacks a state. Clients retry it by themselves.
 pub(crate) const LOADING: &str =
     "LOADING this node does not have all data yet: try again, or use another node";
 
@@ -21,26 +21,44 @@ pub(crate) const LOADING: &str =
 pub(crate) struct Conditions {
     /// Read before the users are.
     closure: Option<Closure>,
-    is_loading: bool,
+    state: State,
     knows_users: bool,
+    knows_pauses: bool,
     feature_version: u32,
     /// The disk or the memory of a node is full.
     lacks_room: bool,
 }
 
+/// Whether the local state can serve commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Serving,
+    /// The node runs, but is far behind the others and does not get on.
+    Lagging,
+    /// The node replays its log, has a wrong state, or awaits the floor of the feature versions.
+    Loading,
+}
+
 impl Conditions {
     pub(super) const STARTING: Self = Self {
         closure: None,
-        is_loading: true,
+        state: State::Loading,
         knows_users: false,
+        knows_pauses: false,
         feature_version: 1,
         lacks_room: false,
     };
 
-    pub(super) fn read(shared: &Shared) -> Self {
+    pub(super) fn read(shared: &Shared, now: Instant) -> Self {
         Self {
             closure: shared.closure(),
-            is_loading: !shared.recovered.load(Ordering::Acquire) || shared.is_below_floor(),
+            state: match shared.recovered.load(Ordering::Acquire) {
+                _ if shared.is_below_floor() => State::Loading,
+                true => State::Serving,
+                false if shared.readiness.is_intact() => State::Lagging,
+                false => State::Loading,
+            },
+            knows_pauses: shared.readiness.knows_pauses(now),
             knows_users: shared.logins.knows_users(),
             feature_version: shared.store.feature_version(),
             lacks_room: shared.lacks_room.load(Ordering::Relaxed),
@@ -67,7 +85,23 @@ impl Conditions {
     /// Whether the node is recovering, lacks what others have decided, or awaits the floor of the
     /// feature versions.
     pub(crate) const fn is_loading(&self) -> bool {
-        self.is_loading
+        !matches!(self.state, State::Serving)
+    }
+
+    /// Whether the node is [loading](Self::is_loading) only because it lacks what others have
+    /// decided.
+    pub(crate) const fn is_lagging(&self) -> bool {
+        matches!(self.state, State::Lagging) && self.closure.is_none()
+    }
+
+    /// Whether this worker follows every `CLIENT PAUSE` that the cluster has confirmed.
+    pub(crate) const fn knows_pauses(&self) -> bool {
+        self.knows_pauses
+    }
+
+    /// Whether no condition of the node holds up a command on data.
+    pub(crate) const fn is_ready(&self) -> bool {
+        self.closure.is_none() && !self.is_loading() && self.knows_pauses
     }
 
     /// Refuses a data command that the feature version in force lacks. The state machine would

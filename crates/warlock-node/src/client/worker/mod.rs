@@ -4,6 +4,7 @@ pub(super) mod batcher;
 mod compounds;
 pub(super) mod conditions;
 mod held_lines;
+mod holds;
 mod lag;
 mod memory_budget;
 pub(super) mod polling;
@@ -25,6 +26,7 @@ use self::batcher::Batcher;
 use self::compounds::Compounds;
 use self::conditions::Conditions;
 use self::held_lines::HeldLines;
+use self::holds::Holds;
 use self::lag::Lag;
 use self::memory_budget::MemoryBudget;
 use self::polling::Awaited;
@@ -64,6 +66,7 @@ pub struct Turn {
     pub(super) orders: WorkerOrders,
     pub(super) subscribers: Subscribers,
     pub(super) held_lines: HeldLines,
+    pub(super) holds: Holds,
     pub(super) tracked: TrackedKeys,
     pub(super) stats: Stats,
     /// Scratch space for parsing deferred commands.
@@ -99,6 +102,7 @@ impl Turn {
             orders: WorkerOrders::default(),
             subscribers: Subscribers::default(),
             held_lines: HeldLines::default(),
+            holds: Holds::default(),
             tracked: TrackedKeys::default(),
             stats: Stats::default(),
             deferred_spans: RequestSpans::default(),
@@ -121,7 +125,7 @@ impl Turn {
         self.time_slice = TimeSlice::default();
         self.batcher.window.begin_turn(self.now, self.shared.pace.distance());
         self.follow_slow_log();
-        self.conditions = Conditions::read(&self.shared);
+        self.conditions = Conditions::read(&self.shared, self.now);
     }
 
     /// Ends the turn: sends the chunk unless it is held back, and requests a read index if reads
@@ -205,8 +209,20 @@ impl Turn {
     }
 
     /// Records the bytes that this worker's connections hold. Returns whether that is too much.
-    pub fn note_memory(&mut self, memory: usize) -> bool {
+    pub const fn note_memory(&mut self, memory: usize) -> bool {
         self.memory.note_used(memory)
+    }
+
+    /// Records the bytes that the gateway and the etcd API hold, which long replies cannot have.
+    pub fn note_memory_of_apis(&mut self, memory: usize) {
+        self.memory.note_apis(if memory == 0 { 0 } else { memory / self.front.workers });
+    }
+
+    /// Whether so much was written since [`Self::note_memory`] that the owner has to count all the
+    /// connections that it has [touched](super::Connections::touch), before it goes on.
+    #[must_use]
+    pub const fn must_count_memory(&self) -> bool {
+        self.memory.needs_count()
     }
 
     /// Whether a connection has to be closed, if [so many](super::Connection::draining) of the
@@ -226,6 +242,12 @@ impl Turn {
     #[must_use]
     pub fn paused_until(&self) -> Option<Instant> {
         self.orders.paused_until().map(|until| if self.stopping { self.now } else { until })
+    }
+
+    /// When a turn has to [retry](Self::retry_held) the requests that wait for the node, if any do.
+    #[must_use]
+    pub const fn retry_at(&self) -> Option<Instant> {
+        self.holds.retry_at()
     }
 
     /// Until when the chunk is held back; `None` if it is empty or leaves with this turn.

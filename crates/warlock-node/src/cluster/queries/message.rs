@@ -26,16 +26,30 @@ pub(super) enum Head {
     Part { id: QueryId, part: Part },
     /// Say again whom you hear.
     Probe { id: QueryId },
-    /// The sender hears these members.
-    Hears { id: QueryId, nodes: Vec<u16> },
+    /// The sender hears these members. The answer to an inquiry also has its `pauses`.
+    Hears {
+        id: QueryId,
+        nodes: Vec<u16>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pauses: Option<PauseReport>,
+    },
     /// `CLIENT UNPAUSE` has ended this pause.
     Ended { id: QueryId },
 }
 
 impl Head {
-    pub(super) fn hears(id: QueryId, heard: &[NodeId]) -> Self {
-        Self::Hears { id, nodes: heard.iter().map(|node| node.number()).collect() }
+    pub(super) fn hears(id: QueryId, heard: &[NodeId], pauses: Option<PauseReport>) -> Self {
+        Self::Hears { id, nodes: heard.iter().map(|node| node.number()).collect(), pauses }
     }
+}
+
+/// What a member knows of the pauses of the cluster.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct PauseReport {
+    /// What is left of each pause that it follows.
+    pub(super) in_force: Vec<(QueryId, Query)>,
+    /// The member can have missed no pause.
+    pub(super) is_complete: bool,
 }
 
 /// Where some bytes belong.

@@ -15,6 +15,7 @@
 //! With `client.role = "master"`, a `CONFIG SET` of parameters of the node is a query too.
 
 mod asking;
+mod inquiry;
 mod message;
 mod pauses;
 mod serving;
@@ -23,7 +24,9 @@ use bytes::Bytes;
 use warlock_paxos::{Instant, Membership, NodeId, Span};
 
 use self::asking::Asking;
-use self::message::{Head, Outbox, QueryMessage};
+pub(crate) use self::inquiry::FOREVER;
+use self::inquiry::{Inquiry, is_inquiry};
+use self::message::{Head, Outbox, PauseReport, QueryMessage};
 use self::pauses::Pauses;
 use self::serving::{Serving, Verdict};
 use crate::api::queries::{Query, QueryId};
@@ -38,6 +41,9 @@ pub(crate) struct Situation<'a> {
     pub(crate) membership: &'a Membership,
     /// The members that answer heartbeats, and this node.
     pub(crate) heard: Vec<NodeId>,
+    pub(crate) has_master: bool,
+    /// How long a member may be silent before the others no longer hear it.
+    pub(crate) down_after: Span,
     /// The round trip to the farthest member.
     pub(crate) round_trip: Span,
     /// How many chunks this node has taken for the log, and how many of those have their answer.
@@ -69,13 +75,14 @@ pub(crate) struct Queries {
     asking: Asking,
     serving: Serving,
     pauses: Pauses,
+    inquiry: Inquiry,
     outbox: Outbox,
 }
 
 impl Queries {
     pub(crate) fn new(workers: usize) -> Self {
-        let (asking, serving, pauses, outbox) = Default::default();
-        Self { workers, asking, serving, pauses, outbox }
+        let (asking, serving, pauses, inquiry, outbox) = Default::default();
+        Self { workers, asking, serving, pauses, inquiry, outbox }
     }
 
     /// Takes the query of a client of this node.
@@ -102,6 +109,7 @@ impl Queries {
         body: &Bytes,
     ) -> Actions {
         let mut out = Actions::default();
+        self.inquiry.follow(at);
         if let Some(message) = QueryMessage::decode(body).filter(|_| at.membership.is_member(from))
         {
             self.read(at, from, message, &mut out);
@@ -129,6 +137,13 @@ impl Queries {
         for member in at.membership.members().iter().filter(|it| it.node != at.local) {
             self.spread(at.now, member.node);
         }
+        self.inquire(at)
+    }
+
+    /// Asks the other members for the pauses in force, if this node may have missed one.
+    pub(crate) fn inquire(&mut self, at: &Situation<'_>) -> Actions {
+        self.inquiry.follow(at);
+        self.inquiry.probe(at, &mut self.outbox);
         self.go_on(at)
     }
 
@@ -140,6 +155,7 @@ impl Queries {
 
     /// Sends the results that no longer wait for the log, and the questions that are due.
     pub(crate) fn go_on(&mut self, at: &Situation<'_>) -> Actions {
+        self.inquiry.follow(at);
         self.serving.settle(at, &mut self.outbox);
         self.deliver(at, Actions::default())
     }
@@ -147,6 +163,11 @@ impl Queries {
     /// Whether a result waits for the log.
     pub(crate) fn awaits_log(&self) -> bool {
         self.serving.awaits_log()
+    }
+
+    /// Until when all workers follow every confirmed pause; `None` if they may not now.
+    pub(crate) fn pauses_known_until(&self) -> Option<Instant> {
+        self.inquiry.known_until()
     }
 
     fn spread(&mut self, now: Instant, to: NodeId) {
@@ -160,6 +181,9 @@ impl Queries {
         loop {
             self.asking.go_on(at, &mut self.outbox, &mut out.answers);
             if self.outbox.is_empty() {
+                if self.inquiry.known_until().is_none() && !self.serving.is_pausing() {
+                    self.inquiry.conclude(at);
+                }
                 return out;
             }
             while let Some((to, message)) = self.outbox.take() {
@@ -195,8 +219,17 @@ impl Queries {
                 }
             }
             Head::Part { id, part } => self.asking.note_part(at, id, from, part, &message.bytes),
-            Head::Probe { id } => self.outbox.send(from, Head::hears(id, &at.heard)),
-            Head::Hears { id, nodes } => self.asking.note_heard(id, from, nodes),
+            Head::Probe { id } => {
+                let pauses = is_inquiry(id).then(|| PauseReport {
+                    in_force: self.pauses.to_spread(at.now),
+                    is_complete: self.inquiry.known_until().is_some(),
+                });
+                self.outbox.send(from, Head::hears(id, &at.heard, pauses));
+            }
+            Head::Hears { id, pauses, .. } if is_inquiry(id) => {
+                self.learn_pauses(at, (id, from), pauses, out);
+            }
+            Head::Hears { id, nodes, .. } => self.asking.note_heard(id, from, nodes),
             Head::Ended { id } => {
                 self.asking.note_needless(id, from);
                 if self.pauses.end(at.now, id) {
@@ -204,6 +237,31 @@ impl Queries {
                 }
             }
         }
+    }
+
+    /// Takes a member's answer to this node's inquiry, and follows the pauses in it.
+    fn learn_pauses(
+        &mut self,
+        at: &Situation<'_>,
+        (probe, from): (QueryId, NodeId),
+        report: Option<PauseReport>,
+        out: &mut Actions,
+    ) {
+        if !self.inquiry.awaits(probe) {
+            return;
+        }
+        for (id, query) in report.iter().flat_map(|it| &it.in_force) {
+            if self.pauses.contains(*id) || !matches!(query, Query::Pause { .. }) {
+                continue;
+            }
+            // The probe has shown that the answer is recent, so it needs no challenge.
+            match self.serving.admit(at, *id, Some(at.now.nanos()), query, self.workers) {
+                Verdict::New => self.carry_out(at.now, Some(*id), query, out),
+                Verdict::Known => {}
+                Verdict::Unconfirmed | Verdict::NoRoom => return,
+            }
+        }
+        self.inquiry.note_answer(at.now, probe, from, report.map(|it| it.is_complete));
     }
 
     fn carry_out(&mut self, now: Instant, id: Option<QueryId>, query: &Query, out: &mut Actions) {

@@ -54,6 +54,10 @@ impl Pauses {
         self.0.retain(|_, pause| now < pause.until.after(patience));
     }
 
+    pub(super) fn contains(&self, id: QueryId) -> bool {
+        self.0.contains_key(&id)
+    }
+
     pub(super) fn is_ended(&self, id: QueryId) -> bool {
         self.0.get(&id).is_some_and(|pause| pause.is_ended)
     }

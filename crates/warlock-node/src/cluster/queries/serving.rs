@@ -120,7 +120,7 @@ impl Serving {
         let (offset, made) = (offset.min(total), entry.made.nanos());
         let end = total.min(offset + PART_LENGTH);
         if end == total {
-            outbox.send(to, Head::hears(id, &at.heard));
+            outbox.send(to, Head::hears(id, &at.heard, None));
         }
         let head = Head::Part { id, part: Part { made, offset, total } };
         outbox.send_with(to, head, entry.result.slice(offset..end));
@@ -135,6 +135,11 @@ impl Serving {
         let kept = at.patience().plus(QUERY_FRESH).with_round_trips(3, at.round_trip);
         self.entries.retain(|_, entry| at.now.since(entry.asked) <= kept);
         self.settling.retain(|id, _| self.entries.contains_key(id));
+    }
+
+    /// Whether a worker has yet to follow a pause.
+    pub(super) fn is_pausing(&self) -> bool {
+        self.entries.values().any(|entry| entry.is_pause && entry.workers > 0)
     }
 
     pub(super) fn awaits_log(&self) -> bool {

@@ -68,6 +68,8 @@ struct Worker {
     has_turn: bool,
     /// The next turn times out the commands that the log has not answered.
     is_sweep_due: bool,
+    /// The retry of held requests for which a turn is planned.
+    planned_retry: Option<Instant>,
 }
 
 /// What a turn led to.
@@ -115,6 +117,7 @@ impl Front {
             next: index as u64 + 1,
             has_turn: false,
             is_sweep_due: false,
+            planned_retry: None,
         };
         Self((0..workers).map(worker).collect())
     }
@@ -171,6 +174,7 @@ impl Worker {
         for answer in std::mem::take(&mut self.answers) {
             self.turn.take_answer(answer, &mut open);
         }
+        self.turn.retry_held(&mut open);
         open.touched
     }
 
@@ -265,9 +269,10 @@ impl World {
     pub(super) fn sweep(&mut self, index: NodeIndex) {
         for worker in 0..self.profile.workers {
             let Some(process) = &mut self.nodes[index].process else { return };
-            let Worker { connections, is_sweep_due, .. } = &mut process.front.0[worker];
+            let Worker { connections, is_sweep_due, turn, .. } = &mut process.front.0[worker];
             *is_sweep_due = connections.values().any(|(_, connection)| connection.awaits_log());
-            if *is_sweep_due {
+            // A clock that has changed its pace may have brought the planned retry too early.
+            if *is_sweep_due || turn.retry_at().is_some() {
                 self.turn_soon(index, worker);
             }
         }
@@ -299,7 +304,9 @@ impl World {
         self.counters.local_reads += counted.reads_leased.swap(0, Ordering::Relaxed);
         self.counters.local_waits += counted.reads_waited.swap(0, Ordering::Relaxed);
         self.counters.compound_reads += compound_reads;
-        if let Some(until) = process.front.0[worker].turn.held_until() {
+        let Worker { turn, planned_retry, .. } = &mut process.front.0[worker];
+        let retry = turn.retry_at().filter(|at| planned_retry.replace(*at) != Some(*at));
+        for until in [turn.held_until(), retry].into_iter().flatten() {
             self.turn_at(index, worker, self.nodes[index].clock.when(until));
         }
         for ((client, connection), bytes) in replies {

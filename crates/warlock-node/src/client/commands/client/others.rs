@@ -88,7 +88,11 @@ pub(super) fn pause(call: &mut Call<'_>) -> Outcome {
     let all = call.args.takes("ALL") || !call.args.takes("WRITE");
     let scope = Scope::parse(&mut call.args)?;
     call.args.end().map_err(|_| "ERR CLIENT PAUSE mode must be WRITE or ALL")?;
-    let span = parse_timeout(timeout)?.min(PAUSE_MAX);
+    let span = parse_timeout(timeout)?;
+    if span > PAUSE_MAX {
+        let limit = format!("ERR a pause lasts at most {} milliseconds", PAUSE_MAX.millis());
+        return Err(format!("{limit}: to extend it, repeat the command before it ends").into());
+    }
     let query = Query::Pause { millis: span.millis(), all };
     if needs_others(call.node, scope, &query)? {
         return Ok(ask(query, |_, reply| reply.simple("OK")));

@@ -70,7 +70,7 @@ impl Pipeline {
             let must_yield = || turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
             let step = if self.output.is_full(&self.state.login, turn) {
                 Step::Waits(Reason::Output)
-            } else if deferred.len() < all && must_yield() {
+            } else if turn.memory.is_overdrawn() || (deferred.len() < all && must_yield()) {
                 Step::Waits(Reason::Yield)
             } else {
                 self.step(request, deferred.holds_up_write(reads_max), turn)
@@ -81,7 +81,9 @@ impl Pipeline {
                     deferred.pop();
                     // The request may have been refused halfway.
                     self.ongoing.end_listing();
+                    self.output.end_wait_for_room();
                     self.read_grant.spend();
+                    self.held_since.take_if(|_| deferred.len() == 0 || turn.conditions.is_ready());
                 }
                 Step::Last => {
                     deferred.clear();

@@ -42,7 +42,8 @@ impl Pipeline {
         let since = self.postponed.starved_since.unwrap_or(turn.now);
         let is_starved = turn.memory.is_crowded() && turn.now.since(since) < STARVED_MAX;
         self.postponed.starved_since = is_starved.then_some(since);
-        let is_ready = has_room && !is_starved && !turn.orders.pauses(Class::Write);
+        let may_be_paused = turn.orders.pauses(Class::Write) || !turn.conditions.knows_pauses();
+        let is_ready = has_room && !is_starved && !may_be_paused;
         self.postponed.awaits_reader = !is_ready && self.output.pending() > 0;
         is_ready
     }

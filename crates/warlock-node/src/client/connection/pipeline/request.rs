@@ -7,23 +7,26 @@
 //! A request that must wait for an earlier one is deferred, and later takes the same path again.
 //! [`order`](super::order) decides that.
 
+use warlock_errors::{REPLY_DROPPED, split_reply};
 use warlock_paxos::mutant;
 use warlock_resp::{Request, looks_like_http};
-use warlock_store::{Class, CommandSpec, Property, Renewal};
+use warlock_store::{Class, Feature, Property, Wrapper, parse_serial};
 
 use super::Pipeline;
+use super::holding::is_held_by_pause;
 use super::order::{Awaited, Start};
 use crate::client::commands::{self, Command, Needs, Route};
 use crate::client::connection::admit::{Admitted, admit};
 use crate::client::connection::closing::Fault;
-use crate::client::connection::proof::proof_needed;
+use crate::client::connection::proof::{proof_needed, unproven};
+use crate::client::connection::queueing;
 use crate::client::connection::recording::{
     count_call, note_refusal, show_to_monitors, track_reads,
 };
 use crate::client::connection::step::{Reason, Step};
 use crate::client::limits::TOO_MANY_CONNECTIONS;
-use crate::client::state::ConnectionState;
 use crate::client::state::login::Refusal;
+use crate::client::state::transaction::is_transient;
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -75,7 +78,7 @@ impl Pipeline {
             Err(text) => return self.step_unknown(request, text, turn),
         };
         let mut verdict = admit(command, request, &self.state, turn);
-        if !matches!(verdict, Err(Refusal::Other(_)))
+        if !matches!(verdict, Err(Refusal::Loading(_) | Refusal::Other(_)))
             && let Some(proof) = proof_needed(&self.state, command, request, verdict.is_err(), turn)
         {
             if let Err(step) = self.prove(proof, command, request, turn) {
@@ -83,14 +86,80 @@ impl Pipeline {
             }
             verdict = admit(command, request, &self.state, turn);
         }
+        if !turn.conditions.is_ready() || matches!(verdict, Err(Refusal::Loading(_))) {
+            let held = match &verdict {
+                Ok(_) => self.hold_admitted(command, request, turn),
+                Err(Refusal::Loading(_)) => self.hold_refused(command, request, turn),
+                Err(_) => None,
+            };
+            if let Some(step) = held {
+                return step;
+            }
+        }
         match verdict {
             Ok(admitted) => self.measured(admitted, request, turn, |this, turn| {
                 this.dispatch(admitted.command(), request, precedes_write, turn)
             }),
             // The error must not overtake the replies from the log.
             Err(_) if self.awaits_log() => Step::Waits(Reason::Order),
-            Err(refusal) => self.refuse(request, note_refusal(&self.state, refusal, turn), turn),
+            Err(Refusal::Loading(_)) if turn.conditions.is_lagging() => {
+                self.refuse(request, unproven(&self.state, command.route(request), turn), turn)
+            }
+            Err(refusal) => self.step_refused(command, request, refusal, turn),
         }
+    }
+
+    /// Handles a request that was not admitted. It may belong to the repeat of an exactly-once
+    /// call, which must not be reported as not executed.
+    #[cold]
+    fn step_refused(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        refusal: Refusal,
+        turn: &mut Turn,
+    ) -> Step {
+        let is_denied = matches!(refusal, Refusal::Denied(_));
+        let name = commands::find(request.name()).map(|spec| spec.name_of(&request));
+        let text = note_refusal(&self.state, refusal, turn);
+        let is_queued = self.state.transaction.is_open() && command.is_queued();
+        if is_denied && !is_queued && self.repeats_call(request, turn) {
+            if self.state.transaction.is_open() {
+                self.state.transaction.discard();
+            }
+            return self.reject(name, REPLY_DROPPED, turn);
+        }
+        let is_kept = is_queued
+            && split_reply(&text).0 == "OOM"
+            && turn.shared.store.has(Feature::RefusedRepeats)
+            && queueing::queue(&mut self.state, command, request, turn).is_ok();
+        if !is_kept {
+            return self.refuse(request, text, turn);
+        }
+        turn.shared.counters.activity.users.note_error(self.state.login.user(), text.as_bytes());
+        // Redis refuses the command at once. Warlock's own clients would take that error for the
+        // outcome of the transaction, so they get it only from `EXEC`.
+        if !(command.spec.is_guard() || self.sends_whole_transactions()) {
+            self.state.transaction.note_out_of_memory(None);
+            return self.reject(name, &text, turn);
+        }
+        self.state.transaction.note_out_of_memory(Some(text));
+        let start = self.output.buffer().len();
+        self.state.replies.begin();
+        self.reply().simple("QUEUED");
+        self.end_reply(start);
+        Step::Done
+    }
+
+    /// Whether a request is `SESSION.ONCE` with a serial that was used.
+    fn repeats_call(&self, request: Request<'_>, turn: &Turn) -> bool {
+        let (store, user) = (&turn.shared.store, self.state.login.user());
+        commands::find(request.name()).is_some_and(|spec| spec.wrapper == Some(Wrapper::Once))
+            && parse_serial(request).and_then(|it| store.has_used_serial(user, it)).unwrap_or(false)
+    }
+
+    fn sends_whole_transactions(&self) -> bool {
+        self.state.login.origin().is_gateway || self.state.is_own_client()
     }
 
     /// Handles a request that is in no command table. A shared link has some of its own.
@@ -145,7 +214,7 @@ impl Pipeline {
             return step;
         }
         let reply = &self.output.buffer()[start..];
-        turn.memory.note_reply(reply.len());
+        turn.memory.charge(reply.len());
         turn.time_slice.note_work(self.state.id, is_heavy, reply.len());
         let took = began.map(|began| turn.time_slice.stop(began, &turn.front));
         let name = spec.name_of(&request);
@@ -161,22 +230,37 @@ impl Pipeline {
 
     /// Answers a request that was not found or not admitted.
     pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
-        let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
+        let spec = commands::find(request.name());
         // Warlock's own clients send a transaction in one piece. Without `MULTI`, its commands
         // would run.
         if spec.is_some_and(|it| it.has(Property::BeginsTransaction))
-            && (self.state.login.origin().is_gateway || self.state.is_own_client())
+            && self.sends_whole_transactions()
         {
             self.state.transaction.begin(self.state.database);
         }
-        let is_exec = spec.is_some_and(|it| {
-            it.has(Property::ExecutesTransaction) || commands::is_exec_once(it, request)
-        });
+        let is_exec_once = spec.is_some_and(|it| commands::is_exec_once(it, request));
+        let is_exec = is_exec_once || spec.is_some_and(|it| it.has(Property::ExecutesTransaction));
         turn.shared.counters.activity.users.note_error(self.state.login.user(), text.as_bytes());
+        // `EXECABORT` would end the attempts of a call whose outcome is still unknown.
+        if is_exec_once && (is_transient(&text) || split_reply(&text).0 == "NOAUTH") {
+            self.state.transaction.discard();
+            return self.reject(spec.map(|it| it.name_of(&request)), &text, turn);
+        }
         let text = self.state.transaction.note_refusal(is_exec, text);
-        turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
+        self.reject(spec.map(|it| it.name_of(&request)), &text, turn)
+    }
+
+    /// Answers the command `name`, which has not run, with an error.
+    pub(super) fn reject(
+        &mut self,
+        name: Option<&'static str>,
+        text: &str,
+        turn: &mut Turn,
+    ) -> Step {
+        let start = self.output.buffer().len();
+        turn.stats.rejected(name, text.as_bytes());
         self.state.replies.begin();
-        self.reply().error(&text);
+        self.reply().error(text);
         self.end_reply(start);
         Step::Done
     }
@@ -192,7 +276,13 @@ impl Pipeline {
     ) -> Step {
         let (spec, route) = (command.spec, command.route(request));
         let is_paused = turn.orders.pauses(Class::Write)
-            && is_held_by_pause(&self.state, spec, route, request, turn);
+            && is_held_by_pause(
+                &self.state,
+                command,
+                request,
+                turn.orders.pauses(Class::Read),
+                turn,
+            );
         if is_paused {
             self.state.note_command(spec, request);
             return Step::Waits(Reason::Pause);
@@ -237,25 +327,4 @@ impl Pipeline {
             }
         }
     }
-}
-
-/// Whether the pause in force holds a request. It never holds the renewal of a lease: the lease
-/// runs on during the pause, so its holder would lose it.
-#[cold]
-fn is_held_by_pause(
-    state: &ConnectionState,
-    spec: &CommandSpec,
-    route: Route,
-    request: Request<'_>,
-    turn: &Turn,
-) -> bool {
-    let writes = match (route, spec.class_of(&request)) {
-        (Route::Here(Needs::Transaction), _) if state.transaction.only_renews() => return false,
-        (Route::Here(Needs::Transaction), Class::Connection(_)) => state.transaction.has_writes(),
-        (Route::Here(Needs::Target), _) => true,
-        (_, Class::Connection(_)) => return false,
-        _ if spec.renewal(&request) == Renewal::Only => return false,
-        _ => !turn.shared.store.only_reads(spec, &request),
-    };
-    writes || turn.orders.pauses(Class::Read)
 }

@@ -55,6 +55,9 @@ impl Pipeline {
         if !is_proven && !self.read_grant.is_answered() && !is_pointless() {
             return Err(self.reader().await_read_index(turn));
         }
+        if !is_proven && let Some(step) = self.hold_unproven(proof, command, request, turn) {
+            return Err(step);
+        }
         if !is_proven && matches!(proof, Proof::Required(_)) {
             let text = unproven(&self.state, command.route(request), turn);
             return Err(self.refuse(request, text, turn));

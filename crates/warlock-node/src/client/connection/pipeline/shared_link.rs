@@ -37,7 +37,7 @@ struct Introduction {
 impl Pipeline {
     /// Runs a request if it is one of these. A malformed one ends the link, so that nothing runs in
     /// the name of the previous caller.
-    pub(super) fn step_of_link(&mut self, request: Request<'_>, turn: &Turn) -> Option<Step> {
+    pub(super) fn step_of_link(&mut self, request: Request<'_>, turn: &mut Turn) -> Option<Step> {
         let step = match request.name() {
             b"LINK.AS" => Introduction::parse(request).map(|it| self.switch_caller(it, turn)),
             b"LINK.CHANGES" => {
@@ -58,9 +58,12 @@ impl Pipeline {
         Step::Done
     }
 
-    fn read_changes(&mut self, start: i64, turn: &Turn) -> Step {
+    fn read_changes(&mut self, start: i64, turn: &mut Turn) -> Step {
         if self.awaits_log() {
             return Step::Waits(Reason::Order);
+        }
+        if let Some(step) = self.hold_while_lagging(turn) {
+            return step;
         }
         let mut reply = self.reply();
         if turn.conditions.is_loading() {

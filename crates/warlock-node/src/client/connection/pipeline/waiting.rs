@@ -39,7 +39,7 @@ impl Pipeline {
     #[inline]
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.reason.is_some_and(|reason| match reason.wake_up() {
-            WakeUp::Answer | WakeUp::Orders => false,
+            WakeUp::Answer | WakeUp::Orders | WakeUp::Retry => false,
             WakeUp::Turn => true,
             WakeUp::At(at) => at <= now,
         })
@@ -53,6 +53,7 @@ impl Pipeline {
             Reason::ReadIndex => !self.read_grant.is_idle(),
             Reason::Permit => self.awaits_permit(),
             Reason::Pause => turn.paused_until().is_some(),
+            Reason::Node => turn.retry_at().is_some(),
             Reason::Yield | Reason::Output | Reason::Memory(_) | Reason::Login(_) => true,
         };
         assert!(

@@ -18,11 +18,11 @@ fn closed(is_total: bool) -> Desk {
 fn a_stranger_gets_nothing_until_the_charter_is_applied() {
     let mut desk = closed(false);
     assert_eq!(desk.run("SET k v"), OK, "loopback is served as in an open cluster");
-    assert!(desk.run("CONFIG SET protected-mode no").starts_with(CLOSED));
+    assert!(desk.ask_until_timeout("CONFIG SET protected-mode no").starts_with(CLOSED));
     desk.reconnect([10, 0, 0, 1], Origin { is_local: false, ..Origin::default() });
     desk.change(Change::Found(6));
     for line in ["GET k", "SET k w", "SUBSCRIBE news", "MONITOR", "INFO", "WARLOCK JOIN a:1"] {
-        assert!(desk.run(line).starts_with(CLOSED), "{line}");
+        assert!(desk.ask_until_timeout(line).starts_with(CLOSED), "{line}");
     }
     desk.set_policy("protected-mode", "yes");
     desk.change(Change::Found(7));
@@ -33,7 +33,7 @@ fn a_stranger_gets_nothing_until_the_charter_is_applied() {
 fn with_a_users_file_loopback_may_only_ask_about_the_node() {
     let mut desk = closed(true);
     for line in ["GET k", "AUTH admin root", "HELLO 3 AUTH admin root", "WARLOCK READY"] {
-        assert!(desk.run(line).starts_with(CLOSED), "{line}");
+        assert!(desk.ask_until_timeout(line).starts_with(CLOSED), "{line}");
     }
     assert_eq!(desk.run("PING"), "+PONG\r\n");
     desk.change(Change::Found(7));
@@ -46,7 +46,7 @@ fn a_node_with_an_edit_serves_nobody_until_it_is_settled() {
     desk.turn.shared.opening.set_unsettled(Some(true));
     for line in ["GET k", "SET k v", "SUBSCRIBE news", "CONFIG SET requirepass x", "WARLOCK READY"]
     {
-        assert!(desk.run(line).starts_with(CLOSED), "{line}");
+        assert!(desk.ask_until_timeout(line).starts_with(CLOSED), "{line}");
     }
     desk.turn.shared.opening.set_unsettled(None);
     assert_eq!(desk.run("GET k"), NIL);
