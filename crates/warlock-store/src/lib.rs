@@ -80,6 +80,7 @@ pub use warlock_keyspace::features::export::{
     ExportOptions, Exported, Loss, Scratch, export, library_as_written,
 };
 pub use warlock_keyspace::features::locks::rewind::{IssuedTokens, LockClaim};
+pub use warlock_keyspace::keyspace::app_usage::{AppUsage, Resource};
 pub use warlock_keyspace::keyspace::by_user::ByUser;
 pub use warlock_keyspace::keyspace::clients::{ClientCounts, Presence, Process};
 pub use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
@@ -91,7 +92,8 @@ pub use warlock_keyspace::keyspace::locks::changes::{
 };
 pub use warlock_keyspace::keyspace::pending::Outlook;
 pub use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
-pub use warlock_keyspace::keyspace::quotas::{QuotaUse, shown_prefix};
+pub use warlock_keyspace::keyspace::quotas::QuotaUse;
+pub use warlock_keyspace::keyspace::redis_size::Measurement;
 pub use warlock_keyspace::keyspace::refusals::{Addressee, Context, Refusal};
 pub use warlock_keyspace::keyspace::reserve::Scarcity;
 pub use warlock_keyspace::keyspace::settings::ClockFreeReads;

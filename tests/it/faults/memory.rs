@@ -82,7 +82,7 @@ fn a_feed_gives_way_to_data_and_status_shows_both() {
     assert_eq!(status["memory"]["largest_feeds"][0]["bytes"], bytes("feeds"));
     let text = done(node, &["status"]);
     assert!(text.contains(" of 3.8 MiB: keys 3."), "{text}");
-    assert!(text.contains(r"feed 'carts\u{1b}' in database 0"), "{text}");
+    assert!(text.contains(r"feed 'carts\x1b' in database 0"), "{text}");
 }
 
 #[test]
@@ -115,4 +115,38 @@ fn locks_and_leases_are_granted_beside_a_full_queue() {
         }
         cluster.await_agreement();
     }
+}
+
+#[test]
+fn a_burst_stays_near_the_limit_of_a_backing_redis_and_overwrites_pass() {
+    const VALUE_BYTES: usize = 100_000;
+    needs!("redis-server");
+    let builder = Cluster::builder().set("backend.kind", "\"redis\"");
+    let mut cluster = builder.set("backend.memory_max", &MEMORY_MAX.to_string()).start();
+    let (mut client, value) = (cluster.node(2).connect(), "x".repeat(VALUE_BYTES));
+    // Sends these lines 150 times, with a number for each `@`. Returns how many rounds were taken.
+    let mut burst = |lines: &[&str]| {
+        client.ok(&["FLUSHALL"]);
+        eventually("there is room", || client.fate(&["SET", "source", &value]).done());
+        let command = |line: &str, number: usize| {
+            Vec::from_iter(line.split(' ').map(|word| word.replace('@', &number.to_string())))
+        };
+        let commands = (0..150).flat_map(|it| lines.iter().map(move |line| command(line, it)));
+        let replies = client.pipeline(&Vec::from_iter(commands)).unwrap();
+        let errors = replies.chunks(lines.len()).filter_map(|round| {
+            round.iter().find_map(|it| if let Value::Error(text) = it { Some(text) } else { None })
+        });
+        150 - errors.inspect(|text| assert!(text.starts_with("OOM "), "{text}")).count()
+    };
+    assert_eq!(burst(&[&format!("SET same {value}")]), 150);
+    let set = format!("SET key@ {value}");
+    let script = format!("EVAL redis.call('set',KEYS[1],('x'):rep({VALUE_BYTES})) 1 key@");
+    let range = format!("SETRANGE key@ {VALUE_BYTES} x");
+    for lines in
+        [&[&*set][..], &["MULTI", &set, "EXEC"], &[&script], &[&range], &["COPY source key@"]]
+    {
+        let stored = (burst(lines) * VALUE_BYTES) as u64;
+        assert!((MEMORY_MAX / 8..=MEMORY_MAX).contains(&stored), "{:.20}: {stored}", lines[0]);
+    }
+    cluster.await_agreement();
 }

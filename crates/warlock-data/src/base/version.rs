@@ -230,6 +230,25 @@ features! {
     /// Queues whose clients change the same keys are served in the order in which they were filled.
     /// Before, each is served when the node of its client answers.
     OrderedOffers since 6,
+    /// Revoked certificates have a record of their own, which is pruned. Before, they are rules of
+    /// a user, and only a cluster that has or takes certificates records them.
+    RevocationRecord since 7,
+    /// The quota of an app counts all that its visitors add to the state, and deleting its user
+    /// ends its locks, sessions and scripts. Before, the quota counts only keys.
+    AppQuotas since 7,
+    /// `INFO` in a script shows `maxmemory` as 0 if there is no limit. Before, it shows 64 TiB.
+    UnlimitedMemory since 7,
+    /// A transaction, or a script that has written, is refused whole if one of its commands has no
+    /// room. Before, a command of a script or a new lock is refused alone.
+    WholeRefusals since 7,
+    /// A transaction that its node has refused still gets the reply that its serial has kept.
+    RefusedRepeats since 7,
+    /// A shortage that the memory limit has caused ends as soon as the data is below the limit.
+    /// Before, it lasts until the master records its end.
+    PresentShortage since 7,
+    /// The state has the size of a backing Redis, and applies the memory limit to it. Before, only
+    /// the nodes do.
+    RedisSize since 7,
 }
 
 #[cfg(test)]

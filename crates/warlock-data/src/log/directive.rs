@@ -18,6 +18,8 @@ pub enum Directive<'a> {
     Reset(&'a [u8]),
     /// The data may take so many bytes; one more byte names what has run out.
     Limit(&'a [u8]),
+    /// The master has measured the size of its backing Redis.
+    Size(&'a [u8]),
     /// Change `Settings`: names and values, each ended by a line feed.
     Configure(&'a [u8]),
     /// Carry out this encoded [`Act`](crate::access::Act).
@@ -67,6 +69,7 @@ impl<'a> Directive<'a> {
             b"DROP" => Self::Drop(content),
             b"RESET" => Self::Reset(content),
             b"LIMIT" => Self::Limit(content),
+            b"SIZE" => Self::Size(content),
             b"CONFIGURE" => Self::Configure(content),
             b"ADMIN" => Self::Admin(content),
             b"ADDRESS" => Self::Address(content),
@@ -97,6 +100,7 @@ impl<'a> Directive<'a> {
             Self::Drop(content) => [b"DROP", content],
             Self::Reset(content) => [b"RESET", content],
             Self::Limit(content) => [b"LIMIT", content],
+            Self::Size(content) => [b"SIZE", content],
             Self::Configure(content) => [b"CONFIGURE", content],
             Self::Admin(content) => [b"ADMIN", content],
             Self::Address(content) => [b"ADDRESS", content],
@@ -164,7 +168,7 @@ mod tests {
     fn every_directive_comes_back() {
         let with_content = [
             Keep, Run, Drop, Reset, Limit, Configure, Admin, Address, TimeOut, Unblock, Cancel,
-            Watch, Evict, Awaited, Resume, Overdue,
+            Watch, Evict, Awaited, Resume, Overdue, Size,
         ];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];

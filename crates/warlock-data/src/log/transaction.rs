@@ -140,6 +140,9 @@ pub enum Stop<'a> {
     Track,
     /// As the last part: all the others are executed once under this [`Serial`].
     Once(&'a [u8]),
+    /// Before [`Once`](Self::Once): the node has refused the transaction, so it gets this error
+    /// unless its serial was used. The commands are all there, or all left out.
+    Refuse(&'a [u8]),
 }
 
 /// Names an exactly-once call: the number of its session, and its number there.
@@ -175,6 +178,7 @@ impl<'a> Stop<'a> {
             Self::Act(act) => [b"ADMIN", act],
             Self::Track => [b"TRACK", b""],
             Self::Once(serial) => [b"ONCE", serial],
+            Self::Refuse(error) => [b"REFUSE", error],
         }
     }
 
@@ -187,6 +191,7 @@ impl<'a> Stop<'a> {
             (b"ADMIN", act) => Self::Act(act),
             (b"TRACK", _) => Self::Track,
             (b"ONCE", serial) => Self::Once(serial),
+            (b"REFUSE", error) => Self::Refuse(error),
             _ => return None,
         })
     }

@@ -78,6 +78,8 @@ pub struct BackingRedis {
     /// To be done before the next exchange, in this order, because their callers must not wait.
     tasks: Mutex<Vec<Task>>,
     pub usage: Mutex<Usage>,
+    /// The growth that the state had counted after the last batch.
+    pub growth: Mutex<Growth>,
     pub cursor_tag: CursorTag,
     /// Counts the starts and the ends of inspections, so it is odd during one.
     inspections: AtomicU64,
@@ -96,6 +98,25 @@ enum Task {
 pub struct Usage {
     pub used_bytes: u64,
     pub keys: [u64; DATABASES],
+    /// `used_bytes` includes the effect of this growth.
+    pub growth: Growth,
+}
+
+/// What the writes of the log may have added to a backing Redis. Both counters only rise.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Growth {
+    /// An estimate from the arguments of the writes.
+    pub bytes: u64,
+    /// The number of writes that store what other keys hold, such as `COPY`.
+    pub copies: u64,
+}
+
+impl Growth {
+    /// What was added after `earlier`, unless that is ahead.
+    pub fn since(self, earlier: Self) -> Option<Self> {
+        let bytes = self.bytes.checked_sub(earlier.bytes)?;
+        Some(Self { bytes, copies: self.copies.checked_sub(earlier.copies)? })
+    }
 }
 
 impl BackingRedis {
@@ -113,6 +134,7 @@ impl BackingRedis {
             line: Mutex::new(Line::new(server, run_id)),
             tasks: Mutex::default(),
             usage: Mutex::default(),
+            growth: Mutex::default(),
             cursor_tag: CursorTag::of(run_id),
             inspections: AtomicU64::new(0),
             give_up,
@@ -136,7 +158,9 @@ impl BackingRedis {
             exchange.push(0, Protocol::Resp2, [b"INFO", section.as_bytes()].into_iter());
         }
         self.inspections.fetch_add(1, Ordering::Relaxed);
-        let answers = self.read(exchange);
+        // The gate stays closed, so that this usage cannot replace that of a later batch.
+        let gate = self.close_gate();
+        let (answers, growth) = (self.execute(exchange), *self.growth.lock());
         self.inspections.fetch_add(1, Ordering::Relaxed);
         let [memory, keyspace] = [0, 1].map(|index| Frames::body(answers.get(index)));
         if field(memory, "maxmemory:") != Some(0) {
@@ -145,7 +169,19 @@ impl BackingRedis {
         *self.usage.lock() = Usage {
             used_bytes: field(memory, "used_memory:").unwrap_or(0),
             keys: std::array::from_fn(|db| field(keyspace, &format!("db{db}:keys=")).unwrap_or(0)),
+            growth,
         };
+        gate.open();
+    }
+
+    /// Records the present size of the server. The caller has closed the gate.
+    pub fn measure(&self) {
+        let mut exchange = Exchange::default();
+        exchange.push_plain(0, &[b"INFO", b"memory"]);
+        let (answers, growth) = (self.execute(exchange), *self.growth.lock());
+        let used_bytes = field(Frames::body(answers.get(0)), "used_memory:").unwrap_or(0);
+        let mut usage = self.usage.lock();
+        *usage = Usage { used_bytes, growth, ..*usage };
     }
 
     pub fn close_gate(&self) -> ClosedGate {

@@ -1,5 +1,6 @@
 //! Behaviour built on the keyspace. A feature takes a scope; a command or the applier calls it.
 
+pub mod apps;
 pub mod audit;
 pub mod clients;
 pub mod declarations;
@@ -16,6 +17,7 @@ pub mod passes;
 pub mod pins;
 pub mod placement;
 pub mod quotas;
+pub mod redis_size;
 pub mod room;
 pub mod scripts;
 pub mod settings;

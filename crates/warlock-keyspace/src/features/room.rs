@@ -5,13 +5,13 @@ use warlock_data::base::error::{NO_ROOM, OVERFULL};
 use warlock_data::base::limits::TRANSACTION_EXCESS_BYTES;
 use warlock_data::base::version::Feature;
 
-use super::eviction;
 use super::settings::{get, put};
+use super::{eviction, redis_size};
 use crate::keyspace::Keyspace;
 use crate::keyspace::reserve::{Need, Scarcity, Shortage, Sizes};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::Policy;
-use crate::keyspace::state::State;
+use crate::keyspace::state::{OnOutOfMemory, State};
 
 /// From when on a step needs the reserve. That depends on who has judged it before.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,20 +30,28 @@ impl Threshold {
     pub fn is_reached(self, scope: &Scope<'_>) -> bool {
         let state = scope.state();
         let is_on_reserve = || match scope.shared.has(Feature::Tenants) {
-            // Only the nodes know the size of a backing Redis.
-            true => state.is_full() || !scope.shared.backend.is_metered(),
+            true => state.is_full() || !knows_size(scope),
             false => state.is_full() && state.settings.keeps_reserve(),
         };
         match self {
+            Self::Limit if scope.shared.has(Feature::WholeRefusals) => {
+                state.is_short()
+                    && (state.has_shortage() || state.is_overfull() || is_at_limit(scope))
+            }
             Self::Limit => state.is_short() && (state.lacks_room() || is_at_limit(scope)),
             Self::Recorded => {
                 scope.is_overfull()
-                    || (state.shortage.is_some() && is_on_reserve())
+                    || (state.has_shortage() && is_on_reserve())
                     || is_at_limit(scope)
             }
             Self::Excess => scope.is_overfull(),
         }
     }
+}
+
+/// Whether the state has the size of all data. Otherwise only the nodes know it.
+fn knows_size(scope: &Scope<'_>) -> bool {
+    scope.shared.backend.is_metered() || redis_size::is_enforced(scope.shared)
 }
 
 /// Whether the data has reached its limit, and no eviction will make room. As in Redis, a
@@ -52,12 +60,13 @@ impl Threshold {
 fn is_at_limit(scope: &Scope<'_>) -> bool {
     let (state, shared) = (scope.state(), scope.shared);
     let Some(most) = state.memory_max else { return false };
-    let had_room = state.undo.is_some() && state.reserve.settled.total() < most;
+    let in_redis = state.redis_size.map_or(0, |size| size.measured.bytes);
+    let had_room = state.undo.is_some() && state.reserve.settled.total() + in_redis < most;
     // Histories give way only when the entry has ended.
     let excess = if had_room { TRANSACTION_EXCESS_BYTES + state.stats.history_bytes() } else { 0 };
     shared.has(Feature::ExactLimits)
-        && shared.backend.is_metered()
-        && state.stats.used_bytes >= most.saturating_add(excess)
+        && knows_size(scope)
+        && state.data_bytes() >= most.saturating_add(excess)
         && eviction::has_no_victim(state)
 }
 
@@ -66,14 +75,53 @@ fn is_at_limit(scope: &Scope<'_>) -> bool {
 pub fn admit(scope: &mut Scope<'_>, need: Need, threshold: Threshold) -> Result<(), &'static str> {
     match threshold {
         _ if !threshold.is_reached(scope) || draw(scope, need) => Ok(()),
-        Threshold::Limit => Err(NO_ROOM),
-        Threshold::Recorded | Threshold::Excess => Err(OVERFULL),
+        Threshold::Limit => refuse(scope, NO_ROOM),
+        Threshold::Recorded | Threshold::Excess => refuse(scope, OVERFULL),
     }
+}
+
+/// Refuses a command for lack of room, with the [consequence](OnOutOfMemory) that this has for its
+/// transaction or script. Every such refusal has to pass here.
+#[cold]
+pub fn refuse<T: AsRef<str>>(scope: &mut Scope<'_>, error: T) -> Result<(), T> {
+    let Some(undo) = &mut scope.state_mut().undo else { return Err(error) };
+    match undo.on_out_of_memory {
+        OnOutOfMemory::Finish => return Ok(()),
+        OnOutOfMemory::RefuseRequest => {
+            undo.on_out_of_memory = OnOutOfMemory::Refused(error.as_ref().to_owned());
+        }
+        OnOutOfMemory::RefuseCommand | OnOutOfMemory::Refused(_) => {}
+    }
+    Err(error)
+}
+
+/// From here on, the running transaction or script cannot lose a single command for lack of room.
+#[inline]
+pub fn keep_whole(scope: &mut Scope<'_>) {
+    let shared = scope.shared;
+    if let Some(undo) = &mut scope.state_mut().undo
+        && undo.on_out_of_memory == OnOutOfMemory::RefuseCommand
+        && shared.has(Feature::WholeRefusals)
+    {
+        undo.on_out_of_memory = match shared.backend.can_undo() {
+            true => OnOutOfMemory::RefuseRequest,
+            false => OnOutOfMemory::Finish,
+        };
+    }
+}
+
+/// The error for which the running transaction or script has to be undone, if there is one.
+#[inline]
+pub fn refusal<'s>(scope: &'s Scope<'_>) -> Option<&'s str> {
+    let OnOutOfMemory::Refused(error) = &scope.state().undo.as_ref()?.on_out_of_memory else {
+        return None;
+    };
+    Some(error)
 }
 
 /// Lets the current entry use the reserve, if that has room for `need`.
 #[cold]
-fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
+pub fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
     let now = Sizes::of(&scope.state().stats, scope.shared.version());
     let (tenant, state) = (scope.tenant(), scope.state_mut());
     let Some(memory_max) = state.memory_max else { return false };
@@ -82,7 +130,7 @@ fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
         let full_at = state.shortage.and_then(|it| it.full_at).filter(|_| is_open);
         return full_at.is_some_and(|at| state.stats.used_bytes < at + need.reserve(memory_max));
     };
-    let is_of_memory = |it: Shortage| it.scarcity == Scarcity::Memory || it.full_at.is_some();
+    let is_of_memory = |it: Shortage| it.scarcity != Scarcity::DiskOrMemory || it.full_at.is_some();
     let etcd = state.etcd.counts;
     let is_open = match need {
         Need::Data => false,

@@ -112,9 +112,10 @@ pub fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     state.memory_max = state.settings.memory_max.or(state.master_memory_max);
     state.feeds.recheck();
     let full_at = number(&limit, FULL_AT).filter(|_| exists(LOCK_BYTES));
-    state.shortage = limit.get(FULL_AT - 1).map(|byte| match *byte == Scarcity::Memory as u8 {
-        true => Shortage { scarcity: Scarcity::Memory, full_at },
-        false => Shortage { scarcity: Scarcity::DiskOrMemory, full_at },
+    state.shortage = limit.get(FULL_AT - 1).map(|byte| {
+        let named =
+            [Scarcity::Memory, Scarcity::MemoryLimit].into_iter().find(|it| *it as u8 == *byte);
+        Shortage { scarcity: named.unwrap_or(Scarcity::DiskOrMemory), full_at }
     });
     shared.limit_work(state.memory_max);
     shared.usage.set_ranking(state.settings.ranking());

@@ -1,5 +1,6 @@
 //! The state of a replica, and the [`Scope`] through which a step accesses it.
 
+pub mod app_usage;
 pub mod by_user;
 pub mod clients;
 pub mod counts;
@@ -15,6 +16,7 @@ pub mod prefetch;
 pub mod quotas;
 pub mod read_view;
 pub mod records;
+pub mod redis_size;
 pub mod refusals;
 pub mod reserve;
 pub mod scope;

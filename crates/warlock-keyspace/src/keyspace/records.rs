@@ -31,6 +31,7 @@ pub const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named(ETCD), ETCD_KEYS),
     (PARTS, Keys::Named(ETCD_ADDRESSES), "addresses of logins"),
     (PARTS, Keys::Named("ACCESS"), "users"),
+    (PARTS, Keys::Named("REVOCATIONS"), "revoked certificates"),
     (PARTS, Keys::Named("PLACEMENT"), "holders and priorities"),
     (PARTS, Keys::Named("DECLARATIONS"), "edits and ports"),
     (PARTS, Keys::Prefixed("pass:"), "token or ticket"),
@@ -39,9 +40,11 @@ pub const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("RESET"), "reset marker"),
     (PARTS, Keys::Named("SCRIPTS"), "scripts"),
     (PARTS, Keys::Named("EVALUATED"), "script ages"),
+    (PARTS, Keys::Named("OWNERS"), "scripts of apps"),
     (PARTS, Keys::Named("LIBRARIES"), LIBRARIES),
     (PARTS, Keys::Named("FUNCTIONS"), "functions"),
     (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
+    (PARTS, Keys::Named("SIZE"), REDIS_SIZE),
     (PARTS, Keys::Tagged(b'e'), "ended lock requests"),
     (PARTS, Keys::Prefixed(OBJECT_CLIENTS_PREFIX), OBJECT_CLIENTS),
     (PARTS, Keys::Prefixed(OBJECT_HISTORY_PREFIX), OBJECT_HISTORY),
@@ -89,6 +92,7 @@ pub const SESSION: &str = "session";
 pub const WAITER: &str = "client: blocked";
 pub const SUBSCRIPTION: &str = "client: subscribed";
 pub const REDIS_REPLIES: &str = "checksum of backing Redis replies";
+pub const REDIS_SIZE: &str = "size of the backing Redis";
 
 pub(crate) const ETCD_ADDRESSES: &str = "ADDRESSES";
 pub(crate) const OBJECT_CLIENTS_PREFIX: &str = "object clients:";

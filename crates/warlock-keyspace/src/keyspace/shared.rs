@@ -4,6 +4,7 @@
 pub mod holdings;
 pub mod memory_use;
 pub mod passes;
+pub mod refused_acts;
 pub mod unsettled;
 pub mod usage;
 
@@ -28,6 +29,7 @@ use warlock_data::storage::{Shard, Storage, StorageKind};
 
 use self::holdings::Holdings;
 use self::memory_use::MemoryUse;
+use self::refused_acts::RefusedActs;
 use self::unsettled::UnsettledHashes;
 use self::usage::Usage;
 use crate::keyspace::clients::ClientCounts;
@@ -133,6 +135,8 @@ pub struct Security {
     pub placement: RwLock<Arc<Placement>>,
     pub declarations: RwLock<Arc<Declarations>>,
     pub passes: RwLock<Passes>,
+    /// No part of the state.
+    pub refused_acts: RefusedActs,
 }
 
 impl Security {
@@ -439,7 +443,9 @@ impl Shared {
         counters.volatile.store(db_stats.volatile, Ordering::Release);
         counters.first_due_us.store(first, Ordering::Release);
         counters.digest.store(db_stats.digest, Ordering::Release);
-        self.used_bytes.store(stats.used_bytes, Ordering::Relaxed);
+        // Writes that wait for the size of a backing Redis are no data yet.
+        let waiting = if state.redis_size.is_some() { state.client_bytes() } else { 0 };
+        self.used_bytes.store(stats.used_bytes - waiting, Ordering::Relaxed);
         // Every read loads it, so a store would take the line from their caches.
         if self.order() != *order {
             self.order.store(order.0, Ordering::Release);

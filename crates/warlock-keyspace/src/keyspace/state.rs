@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use warlock_data::access::{Access, Account, Denial};
 use warlock_data::base::deadline::Clock;
-use warlock_data::base::limits::{DATABASES, TRANSACTION_WORK_MAX};
+use warlock_data::base::limits::{CLIENTS, DATABASES, TRANSACTION_WORK_MAX};
 use warlock_data::base::placement::{Key, Order};
 use warlock_data::base::version::Version;
 use warlock_data::log::entry::{Arrival, Caller, ConnectionId, User};
@@ -12,6 +12,7 @@ use warlock_data::storage::Holder;
 use warlock_data::value::item::Item;
 use warlock_resp::mutant;
 
+use super::app_usage::{Charge, Resource};
 use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
 use super::counts::EtcdTally;
@@ -24,8 +25,9 @@ use super::locks::holdings::{HoldingChange, LockHoldings};
 use super::locks::tally::{LockTally, LockTallyMark};
 use super::pass_position::PassPosition;
 use super::quotas::Quotas;
+use super::redis_size::RedisSize;
 use super::refusals::Context;
-use super::reserve::{Reserve, Shortage};
+use super::reserve::{Reserve, Scarcity, Shortage};
 use super::settings::{Policy, Settings};
 use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
@@ -47,6 +49,8 @@ pub struct State {
     /// Nodes reject commands that need space. They cannot see those in scripts, so the state must.
     pub shortage: Option<Shortage>,
     pub reserve: Reserve,
+    /// What the log has said of the size of a backing Redis.
+    pub redis_size: Option<RedisSize>,
     pub quotas: Quotas,
     /// The limit of the master, which holds unless the settings have one.
     pub master_memory_max: Option<u64>,
@@ -99,6 +103,19 @@ pub struct Locking {
     pub work: u64,
 }
 
+/// What becomes of a transaction or script if one of its commands has no room.
+#[derive(Debug, PartialEq, Eq)]
+pub enum OnOutOfMemory {
+    /// Only that command is refused.
+    RefuseCommand,
+    /// The whole request is undone.
+    RefuseRequest,
+    /// A command was refused with this error, so the whole request has to be undone.
+    Refused(String),
+    /// The command runs, because a backing Redis cannot undo those before it.
+    Finish,
+}
+
 /// The undo log of a transaction or script.
 #[derive(Debug)]
 pub struct Undo {
@@ -125,6 +142,12 @@ pub struct Undo {
     pub subscriptions: Vec<Subscription>,
     /// A script has added to a full quota, because it had begun to write.
     pub exceeds_quota: bool,
+    /// What takes back each charge to the quota of an app.
+    pub(crate) app_charges: Vec<Charge>,
+    /// The error with which the quota of an app has refused a command. That refuses them all.
+    pub app_refusal: Option<String>,
+    /// What follows if a command has no room.
+    pub on_out_of_memory: OnOutOfMemory,
     /// The feeds that there were.
     pub feeds: Option<Arc<FeedIndex>>,
 }
@@ -181,6 +204,34 @@ impl State {
         denial.reply(name)
     }
 
+    /// Changes the bytes that `user` holds of a resource, if it is the user of an app with a quota.
+    #[inline(always)]
+    pub(crate) fn charge_app(&mut self, user: User, resource: Resource, by: impl FnOnce() -> i64) {
+        if self.quotas.has_apps() && self.quotas.of_user(user).is_some() {
+            let difference = by();
+            self.quotas.charge((user, resource, difference));
+            if let Some(undo) = &mut self.undo {
+                undo.app_charges.push((user, resource, -difference));
+            }
+        }
+    }
+
+    /// Refuses such a user a lock, session, wait or subscription for which its quota has no room.
+    #[inline(always)]
+    pub fn admit_app(&mut self, user: User, bytes: impl FnOnce() -> u64) -> Result<(), String> {
+        if self.quotas.has_apps()
+            && let Some(quota) = self.quotas.of_user(user)
+            && !quota.admits_for_app(bytes())
+        {
+            let refusal = quota.refusal();
+            if let Some(undo) = &mut self.undo {
+                undo.app_refusal = Some(refusal.clone());
+            }
+            return Err(refusal);
+        }
+        Ok(())
+    }
+
     /// The memory of the entries of `feed`, whose name has this hash.
     pub(crate) fn feed_bytes(&self, feed: &Feed, hash: u64) -> u64 {
         self.stats.databases[self.order.table(feed.db.into())].histories.bytes_of_feed(hash)
@@ -192,21 +243,61 @@ impl State {
         feeds.map(|(feed, hash)| self.feed_bytes(feed, hash))
     }
 
+    /// The bytes that are compared with the memory limit. Beside a backing Redis, they lack the
+    /// records of clients, which hold the writes that wait for its size.
+    #[inline]
+    pub const fn data_bytes(&self) -> u64 {
+        match &self.redis_size {
+            None => self.stats.used_bytes,
+            Some(size) => self.stats.used_bytes - self.client_bytes() + size.measured.bytes,
+        }
+    }
+
+    /// The bytes of the records of blocked, subscribed and postponed clients.
+    pub(crate) const fn client_bytes(&self) -> u64 {
+        self.stats.databases[CLIENTS].used_bytes
+    }
+
     /// Whether the data takes as much memory as it may.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)
+        self.memory_max.is_some_and(|most| self.data_bytes() >= most)
+    }
+
+    /// The next size above `bytes` from which more commands are refused.
+    pub(crate) fn next_threshold(&self, bytes: u64) -> Option<u64> {
+        let most = self.memory_max?;
+        [most, Self::overfull_bytes(most)].into_iter().find(|threshold| bytes < *threshold)
+    }
+
+    /// By how much the data may grow until more commands are refused.
+    pub fn bytes_to_threshold(&self) -> Option<u64> {
+        self.next_threshold(self.data_bytes()).map(|threshold| threshold - self.data_bytes())
+    }
+
+    /// Whether writes to a backing Redis have to wait until its size is measured again.
+    #[inline]
+    pub fn awaits_redis_size(&self) -> bool {
+        let is_uncertain =
+            |size: RedisSize| self.bytes_to_threshold().is_some_and(|free| size.is_uncertain(free));
+        self.redis_size.is_some_and(is_uncertain)
+    }
+
+    /// Whether the log has recorded a shortage, and the size of the data does not disprove it.
+    #[inline]
+    pub fn has_shortage(&self) -> bool {
+        self.shortage.is_some_and(|it| it.scarcity != Scarcity::MemoryLimit || self.is_full())
     }
 
     /// Whether any command may be refused for lack of memory or disk space.
     #[inline]
     pub fn is_short(&self) -> bool {
-        self.shortage.is_some() || self.is_full()
+        self.has_shortage() || self.is_full()
     }
 
     /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
     pub fn lacks_room(&self) -> bool {
-        self.shortage.is_some()
+        self.has_shortage()
             || self.is_overfull()
             || (self.is_full() && self.settings.eviction == Policy::None)
     }
@@ -233,7 +324,7 @@ impl State {
     /// Whether the data is far beyond its limit, which commands in flight can cause.
     #[inline]
     pub fn is_overfull(&self) -> bool {
-        self.memory_max.is_some_and(|most| self.stats.used_bytes >= Self::overfull_bytes(most))
+        self.memory_max.is_some_and(|most| self.data_bytes() >= Self::overfull_bytes(most))
     }
 
     /// The size from which that is so, if the data may take `most` bytes.
@@ -257,6 +348,9 @@ impl State {
             flushed: Vec::new(),
             subscriptions: Vec::new(),
             exceeds_quota: false,
+            app_charges: Vec::new(),
+            app_refusal: None,
+            on_out_of_memory: OnOutOfMemory::RefuseCommand,
             feeds: self.feeds.index.clone(),
         });
     }

@@ -12,7 +12,7 @@
 use std::mem;
 
 use warlock_paxos::{Instant, Shortage, Span};
-use warlock_store::{Applier, Directive, Scarcity};
+use warlock_store::{Applier, Directive, Measurement, Scarcity, Settings};
 
 use crate::api::worker::Chunk;
 use crate::health::heap::MachineMemory;
@@ -29,6 +29,12 @@ const GROWTH_SHARE: u64 = 8;
 
 /// A proposal of the limits that has had no effect is repeated after this long.
 pub(crate) const LIMIT_PATIENCE: Span = Span::from_millis(5_000);
+
+/// The same for the size of a backing Redis, for which writes may be waiting.
+pub(crate) const SIZE_TIMEOUT: Span = Span::from_millis(500);
+
+/// For so long after the data was at its limit, reports of full memory are attributed to that.
+const REPORT_DELAY_MAX: Span = Span::from_millis(5_000);
 
 /// The disk reserve and the memory limit of a node.
 #[derive(Debug, Default)]
@@ -55,6 +61,10 @@ pub(crate) struct Capacity {
     memory_log: LogThrottle,
     /// When this node, as master, last proposed its limits.
     limits_proposed: Option<Instant>,
+    /// When the data was last seen at its limit.
+    limit_reached: Option<Instant>,
+    /// When this node last proposed the size of its backing Redis, and the size to be replaced.
+    size_proposed: Option<(Instant, Measurement)>,
 }
 
 impl Capacity {
@@ -114,7 +124,7 @@ impl Capacity {
         {
             tracing::warn!(
                 maxmemory,
-                memory_max = self.memory_max,
+                memory_max = Settings::default().memory_limit(self.memory_max).unwrap_or(0),
                 "CONFIG SET maxmemory overrides backend.memory_max: `CONFIG SET maxmemory 0` ends \
                  that"
             );
@@ -143,6 +153,9 @@ impl Capacity {
     /// not become full while the next batches evict keys.
     pub(crate) fn note_memory(&mut self, now: Instant, used: u64, is_evicting: bool) -> bool {
         let memory_max = self.cluster_memory_max.unwrap_or(self.memory_max);
+        if used >= memory_max {
+            self.limit_reached = Some(now);
+        }
         let is_full =
             self.is_heap_full || (used >= memory_max && (self.is_memory_full || !is_evicting));
         if mem::replace(&mut self.is_memory_full, is_full) == is_full {
@@ -181,6 +194,26 @@ impl Capacity {
         Some(Chunk::of(Directive::Limit(&limits.collect::<Vec<u8>>())))
     }
 
+    /// The proposal that puts the size of the master's backing Redis into the state, if the state
+    /// needs it.
+    pub(crate) fn propose_size(&mut self, now: Instant, state: &Applier) -> Option<Chunk> {
+        let [recorded, new] = state.redis_size_update()?;
+        let is_pending = |(at, replaced): (Instant, Measurement)| {
+            replaced == recorded && now.since(at) < SIZE_TIMEOUT
+        };
+        if self.size_proposed.is_some_and(is_pending) {
+            return None;
+        }
+        self.size_proposed = Some((now, recorded));
+        Some(Chunk::of(Directive::Size(&new.encode())))
+    }
+
+    /// Why nodes report full memory. Their reports lag, so the data may be below its limit again.
+    pub(crate) fn memory_scarcity(&self, now: Instant) -> Scarcity {
+        let was_at_limit = self.limit_reached.is_some_and(|at| now.since(at) < REPORT_DELAY_MAX);
+        if was_at_limit && !self.is_heap_full { Scarcity::MemoryLimit } else { Scarcity::Memory }
+    }
+
     /// The resource that has run out, if any.
     pub(crate) fn shortage(&self) -> Option<Shortage> {
         let disk = self.is_disk_short.then_some(Shortage::Disk);
@@ -211,5 +244,16 @@ mod tests {
         assert!(!capacity.note_memory(now, 100, true));
         assert_eq!(capacity.shortage(), Some(Shortage::Memory));
         assert!(capacity.note_memory(now, 99, true) && capacity.shortage().is_none());
+    }
+
+    #[test]
+    fn late_reports_are_attributed_to_the_limit_and_lasting_ones_to_a_machine() {
+        let (mut capacity, now) = (Capacity::new(0, 100, None), Instant::from_nanos(0));
+        capacity.note_memory(now, 99, false);
+        assert_eq!(capacity.memory_scarcity(now), Scarcity::Memory);
+        capacity.note_memory(now, 100, false);
+        capacity.note_memory(now, 10, false);
+        assert_eq!(capacity.memory_scarcity(now), Scarcity::MemoryLimit);
+        assert_eq!(capacity.memory_scarcity(now.after(REPORT_DELAY_MAX)), Scarcity::Memory);
     }
 }

@@ -3,12 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Fate, Instant, Shortage};
-use warlock_store::{Directive, Scarcity};
+use warlock_store::{Directive, Feature, Scarcity};
 
 use super::{Effect, Host, TICK, count};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::{Chunk, ConnectionId};
-use crate::health::capacity::LIMIT_PATIENCE;
+use crate::health::capacity::{LIMIT_PATIENCE, SIZE_TIMEOUT};
 use crate::scheduler::Occasion;
 use crate::scheduler::stalls::GAP_MAX;
 
@@ -45,10 +45,13 @@ impl Host {
     }
 
     /// What so many nodes are out of that writes are refused.
-    fn scarcity(&self) -> Option<Scarcity> {
+    fn scarcity(&self, now: Instant) -> Option<Scarcity> {
         self.shared.lacks_room.load(Ordering::Relaxed).then(|| {
             match self.health.overview.lacks(Shortage::Disk) {
                 true => Scarcity::DiskOrMemory,
+                false if self.shared.store.has(Feature::PresentShortage) => {
+                    self.health.capacity.memory_scarcity(now)
+                }
                 false => Scarcity::Memory,
             }
         })
@@ -58,12 +61,20 @@ impl Host {
     pub(super) fn propose(&mut self, now: Instant, out: &mut Vec<Effect>) {
         // Checked here rather than at the tick, which may never find a busy state machine idle.
         if self.health.overview.is_master()
-            && let scarcity = self.scarcity()
+            && let scarcity = self.scarcity(now)
             && let Some(state) = self.runner.applier()
             && let Some(chunk) = self.health.capacity.propose_limits(now, state, scarcity)
         {
             out.push(Effect::Replica(
                 self.proposing.proposer.submit(chunk, now.after(LIMIT_PATIENCE)),
+            ));
+        }
+        if self.health.overview.is_master()
+            && let Some(state) = self.runner.applier()
+            && let Some(chunk) = self.health.capacity.propose_size(now, state)
+        {
+            out.push(Effect::Replica(
+                self.proposing.proposer.submit(chunk, now.after(SIZE_TIMEOUT)),
             ));
         }
         // An excluded node need not wait for a master in order to refuse commands.

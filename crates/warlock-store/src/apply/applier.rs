@@ -31,7 +31,9 @@ use warlock_keyspace::features::clients::offers::{self, Living};
 use warlock_keyspace::features::clients::{self, queues, unsettled};
 use warlock_keyspace::features::eviction::chooser::Chooser;
 use warlock_keyspace::features::locks::{self, Delay, LockChecks, LockSummary};
-use warlock_keyspace::features::{audit, etcd, feeds, pins, quotas, room, settings, watches};
+use warlock_keyspace::features::{
+    audit, etcd, feeds, pins, quotas, redis_size, room, settings, watches,
+};
 use warlock_keyspace::keyspace::clients::Process;
 use warlock_keyspace::keyspace::events::Event;
 use warlock_keyspace::keyspace::refusals::{Addressee, Context};
@@ -42,6 +44,7 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 
 use self::batch::{Progress, Stamp};
 use self::resuming::DueQueues;
+use super::admin;
 use super::budget::BatchBudget;
 use super::transaction::transact;
 use crate::commands::executor::{CommandSet, Executor};
@@ -375,6 +378,7 @@ impl Applier {
         locks::store_counters(&mut self.keyspace);
         self.lock_checks.end_batch(&self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
+        redis_size::end_batch(&mut self.keyspace, batch.commands > 0);
         self.executor.pipeline.end_batch(&mut self.keyspace);
         quotas::end_batch(&mut self.keyspace);
         room::end_batch(&mut self.keyspace);
@@ -402,6 +406,8 @@ impl Applier {
         settings::raise_version(&mut self.keyspace, requested);
         if before != self.keyspace.shared.version() {
             locks::upgrade(&mut self.keyspace, before);
+            admin::upgrade(&mut self.keyspace, before);
+            quotas::link_apps(&mut self.keyspace);
             self.keyspace.count_parts();
         }
         if slot == FIRST_SLOT {
@@ -455,6 +461,3 @@ impl Applier {
 }
 
 const IN_BATCH: &str = "P5: changes inside a batch";
-
-#[cfg(test)]
-mod tests;

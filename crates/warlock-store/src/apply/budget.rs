@@ -11,6 +11,7 @@ use warlock_resp::Request;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::contents::EntryContents;
+use crate::commands::redis_capacity;
 
 /// An entry that uses less than one part in so many of the budget is not counted. The number of
 /// commands that a connection may have in flight bounds those.
@@ -74,8 +75,8 @@ impl BatchBudget {
 
     /// Whether it may [pause](Self::pauses) any entry.
     #[inline]
-    pub(super) const fn is_low(&self, state: &State) -> bool {
-        self.is_low || state.stats.used_bytes > self.data_bytes_max
+    pub(super) fn is_low(&self, state: &State) -> bool {
+        self.is_low || state.stats.used_bytes > self.data_bytes_max || state.awaits_redis_size()
     }
 
     /// Whether an entry has to wait for a later batch. What other connections have used stops
@@ -95,6 +96,7 @@ impl BatchBudget {
             && entry.any(|spec, request| {
                 (is_large && spec.may_be_costly(&request))
                     || (spec.runs_script() && is_slow(request))
+                    || (state.awaits_redis_size() && redis_capacity::may_grow(spec, request))
             })
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         | Directive::Drop(_)
         | Directive::Reset(_)
         | Directive::Limit(_)
+        | Directive::Size(_)
         | Directive::Modules(_)
         | Directive::Cancel(_)
         | Directive::Resume(_)

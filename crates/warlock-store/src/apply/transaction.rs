@@ -10,7 +10,8 @@ use warlock_data::base::version::Feature;
 use warlock_data::log::entry::Entries;
 use warlock_data::log::transaction::{self, Part, Serial, Stop};
 use warlock_keyspace::features::clients::blocked::BlockMode;
-use warlock_keyspace::features::{clients, watches};
+use warlock_keyspace::features::room::keep_whole;
+use warlock_keyspace::features::{clients, redis_size, watches};
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::counts::Lookups;
 use warlock_keyspace::keyspace::events::KeyCounts;
@@ -22,6 +23,7 @@ use super::rights::{judge_migration_step, judge_transaction};
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::once::{self, Call};
+use crate::commands::redis_capacity;
 use crate::commands::room::{self, Route};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::step::Step;
@@ -93,9 +95,18 @@ fn perform_once(
     reply: &mut ReplyWriter<'_>,
 ) -> Outcome {
     let mut is_performed = false;
+    let (refusal, parts) = match parts.split_last().map(|(last, rest)| (last.stop(), rest)) {
+        Some((Some(Stop::Refuse(error)), rest)) if scope.shared.has(Feature::RefusedRepeats) => {
+            (Some(error), rest)
+        }
+        _ => (None, parts),
+    };
     let outcome = admit_once(scope, executor, parts).and_then(|commands| {
         let serial = Serial::decode(serial).ok_or(DAMAGED)?;
         let call = Call { serial, commands: &commands, is_transaction: true, is_read: false };
+        if let Some(error) = refusal {
+            return call.repeat_or_refuse(scope, executor, reply, error);
+        }
         call.answer(scope, executor, reply, |scope, executor, reply| {
             is_performed = true;
             perform(scope, executor, (request, parts), reply);
@@ -137,6 +148,12 @@ fn perform(
         reply.null_array();
         return Vec::new();
     }
+    if redis_size::is_enforced(scope.shared)
+        && let Err(error) = redis_capacity::admit_transaction(scope, executor, parts)
+    {
+        reply.error(&error.text("exec"));
+        return Vec::new();
+    }
     let subscribes = |part: &Part<'_>| {
         let spec = part.command().and_then(|(_, request)| lookup(request.name()));
         spec.is_some_and(CommandSpec::is_subscription)
@@ -153,6 +170,9 @@ fn perform(
     reply.array(parts.iter().filter(|part| part.command().is_some()).count());
     let Some(first) = parts.first() else { return Vec::new() };
     scope.state_mut().begin_changes();
+    if !mutant!(HalfTransaction) {
+        keep_whole(scope);
+    }
     scope.budget = Budget::of(TRANSACTION_WORK_MAX);
     let step = &mut Step::new(scope, first.request(), reply);
     let outcome = run(step, executor, parts, subscriber.is_some());
@@ -204,6 +224,7 @@ fn run<'s>(
             let lacks_memory = step.scope.script_bytes == u64::MAX;
             return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER }.into());
         }
+        room::check_commands(step.scope)?;
         // All replies are one to the client. What is for nobody has no room at all.
         step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
     }
@@ -265,7 +286,9 @@ fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>, may_subscribe: bool) -> Pas
         Stop::Count if state.author.is_some() => {
             Passed::Look(Some(Box::new(key_counts(step.scope))), subscriptions)
         }
-        Stop::Look | Stop::Count | Stop::Once(_) => Passed::Look(None, subscriptions),
+        Stop::Look | Stop::Count | Stop::Once(_) | Stop::Refuse(_) => {
+            Passed::Look(None, subscriptions)
+        }
         Stop::Speak(protocol) => {
             state.caller.iter_mut().for_each(|caller| caller.protocol = protocol);
             step.reply.set_protocol(protocol);

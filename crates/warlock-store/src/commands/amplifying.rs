@@ -20,10 +20,12 @@ impl Step<'_, '_, '_> {
         // A transaction is judged when it has ended.
         let is_judged = self.scope.state().undo.is_none()
             && self.scope.shared.has(Feature::ExactLimits)
-            && may_amplify(self.scope, spec, self.request);
+            && (room::may_grow_app(&self.scope.state().quotas, spec, self.request)
+                || may_amplify(self.scope, spec, self.request));
         let position = self.reply.position();
         if is_judged {
             self.scope.state_mut().begin_changes();
+            room::force_if_app_grows(self.scope, spec, self.request);
         }
         self.execute(executor, spec);
         if !is_judged {
@@ -33,6 +35,7 @@ impl Step<'_, '_, '_> {
             Ok(()) => self.scope.state_mut().end_changes(),
             Err(error) => {
                 self.scope.undo_changes();
+                self.wait = None;
                 self.reply.take_back_to(position);
                 self.reply.error(&error.text(spec.name));
             }
@@ -41,30 +44,14 @@ impl Step<'_, '_, '_> {
 }
 
 fn may_amplify(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) -> bool {
-    let number = |word: &[u8]| str::from_utf8(word).ok()?.parse::<u64>().ok();
-    // The byte of a bit offset. `#N` counts fields, which have at most 8 bytes.
-    let byte = |word: &[u8]| match word.strip_prefix(b"#") {
-        Some(index) => number(index).map(|index| index.saturating_mul(8)),
-        None => number(word).map(|bit| bit / 8),
-    };
     let quotas = &scope.state().quotas;
-    let has_quota = || request.args().any(|word| quotas.of(word).is_some());
     let offset = match spec.name {
         _ if !spec.accepts_length(request.len()) => return false,
-        "setrange" => number(&request[2]),
-        "setbit" => byte(&request[2]),
-        "bitfield" => {
-            let is_type =
-                |at: &usize| matches!(request[*at], [b'i' | b'u' | b'I' | b'U', b'1'..=b'9', ..]);
-            (2..request.len() - 1).filter(is_type).filter_map(|at| byte(&request[at + 1])).max()
-        }
         "rename" | "renamenx" => {
             return quotas.of(&request[2]).is_some_and(|quota| !quota.covers(&request[1]));
         }
-        "copy" | "bitop" => return has_quota(),
-        name => {
-            return (name.ends_with("store") || spec.rights.store_option.is_some()) && has_quota();
-        }
+        _ if spec.copies_keys() => return request.args().any(|word| quotas.of(word).is_some()),
+        _ => spec.write_offset(request),
     };
     // Undoing copies the string, which a write within its length must not pay for.
     let Some(offset) = offset.filter(|offset| *offset >= QUOTA_EXCESS_BYTES_LEAST) else {

@@ -11,6 +11,7 @@ use warlock_data::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use warlock_data::base::pattern::Pattern;
 use warlock_data::value::hash::Hash;
 use warlock_errors::texts::script;
+use warlock_keyspace::features::room;
 use warlock_keyspace::features::scripts::{Flags, Invocation, is_name};
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_lua::Chunk;
@@ -138,8 +139,10 @@ pub(super) fn source(scope: &mut Scope<'_>, library: &[u8]) -> Outcome<Option<Ve
 fn function(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     let mut all = Libraries::read(step.scope)?;
+    if matches!(&word[..], b"load" | b"restore") && step.scope.state().lacks_room() {
+        room::refuse(step.scope, NO_ROOM)?;
+    }
     match &word[..] {
-        b"load" | b"restore" if step.scope.state().lacks_room() => refuse(NO_ROOM),
         b"load" => load(step, host, all),
         b"restore" => restore(step, host, all),
         b"delete" if !all.remove(step.arg(2)) => refuse("ERR Library not found"),

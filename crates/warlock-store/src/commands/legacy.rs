@@ -20,25 +20,23 @@ pub(crate) fn redis_version(version: Version, has_backing_redis: bool) -> &'stat
 }
 
 /// How one feature version differs from the next.
-struct Differences {
-    version: u32,
+pub(crate) struct Differences {
+    pub(crate) version: u32,
     /// Commands and subcommands (`family|name`) that it lacks. Scripts can tell an unknown command
     /// from a forbidden one, so reserved names are listed too.
-    missing_commands: &'static [&'static str],
+    pub(crate) missing_commands: &'static [&'static str],
     /// Directives that it lacks, by their first word.
     missing_directives: &'static [&'static str],
     /// Cluster settings, and values of them, that it lacks.
-    missing_settings: &'static [&'static str],
+    pub(crate) missing_settings: &'static [&'static str],
     /// Commands that take exactly so many words, and more in later versions.
     lengths: &'static [(&'static str, u8)],
     /// Subcommands that `HELP` describes in other words.
-    summaries: &'static [(&'static str, &'static str)],
+    pub(crate) summaries: &'static [(&'static str, &'static str)],
 }
 
 /// Oldest first.
-static EARLIER: &[Differences] = &[
-    #[cfg(test)]
-    tests::VERSION_0,
+pub(crate) static EARLIER: &[Differences] = &[
     // Release 0.1.0.
     Differences {
         version: 1,
@@ -134,7 +132,7 @@ static EARLIER: &[Differences] = &[
     Differences {
         version: 6,
         missing_commands: &[],
-        missing_directives: &[],
+        missing_directives: &["SIZE"],
         missing_settings: &[],
         lengths: &[],
         summaries: &[],
@@ -247,6 +245,3 @@ impl CommandSpec {
         Version::new(feature_version).fixed_length(self).map_or(self.arity.into(), i16::from)
     }
 }
-
-#[cfg(test)]
-mod tests;

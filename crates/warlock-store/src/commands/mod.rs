@@ -41,6 +41,7 @@ pub(crate) mod proxy;
 pub(crate) mod pubsub;
 mod random;
 pub(crate) mod ranges;
+pub(crate) mod redis_capacity;
 pub(crate) mod room;
 pub(crate) mod scan;
 pub(crate) mod script_cache;
@@ -62,7 +63,7 @@ pub(crate) mod step;
 pub(crate) mod streams;
 pub(crate) mod strings;
 pub(crate) mod table;
-#[cfg(test)]
+#[cfg(feature = "conformance")]
 mod tutorial;
 
 use std::borrow::Cow;

@@ -160,6 +160,32 @@ impl Call<'_> {
         })
     }
 
+    /// Repeats the kept reply of a transaction that its node has refused with `error`. That error
+    /// holds only if the serial is unused.
+    pub(crate) fn repeat_or_refuse(
+        self,
+        scope: &mut Scope<'_>,
+        executor: &mut Executor,
+        reply: &mut ReplyWriter<'_>,
+        error: &[u8],
+    ) -> Outcome {
+        let (id, fingerprint) = (self.serial.session(), self.fingerprint(scope));
+        let kept = Locks::with(scope, |locks| -> Outcome<_> {
+            locks.rights().own_session(id)?.ok_or(SESSION_ENDED)?;
+            let is_used = (1..=locks.calls().last_serial(id)?).contains(&self.serial.number());
+            match is_used {
+                // Without its commands, a repeat cannot be told from another call.
+                true if self.commands.is_empty() => refuse(REPLY_DROPPED),
+                true => self.look_up(locks, fingerprint),
+                false => Ok(None),
+            }
+        })?;
+        let Some(kept) = kept else { return refuse(String::from_utf8_lossy(error).into_owned()) };
+        protocols::write(&kept, self, reply);
+        executor.meter.add(kept.len() as u64);
+        Ok(())
+    }
+
     /// The reply to repeat, or `None` if the serial is the next one.
     fn look_up(self, locks: &mut Locks<'_, '_>, fingerprint: u128) -> Outcome<Option<Vec<u8>>> {
         let (id, serial) = (self.serial.session(), self.serial.number());

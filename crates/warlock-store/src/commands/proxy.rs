@@ -2,12 +2,12 @@
 //! and the few commands that need several exchanges.
 
 pub(crate) mod catalog;
-mod fingerprint;
-mod known;
+pub(crate) mod fingerprint;
+pub(crate) mod known;
 pub(crate) mod lookups;
 pub(crate) mod pipeline;
 pub(crate) mod remote;
-mod rewrite;
+pub(crate) mod rewrite;
 mod witness;
 
 use std::borrow::Cow;
@@ -25,6 +25,7 @@ use warlock_data::base::version::{Feature, Version};
 use warlock_data::storage::redis::delimiters::MALFORMED_REPLY;
 use warlock_data::storage::redis::exchange::{Exchange, integer};
 use warlock_keyspace::features::clients::blocked::{BlockMode, Wait};
+use warlock_keyspace::features::redis_size;
 use warlock_keyspace::features::shadows::{self, PROBE, change_redis, deadline_of};
 use warlock_keyspace::keyspace::clients::blocked::Wanted;
 use warlock_keyspace::keyspace::scope::Scope;
@@ -37,6 +38,7 @@ use self::rewrite::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::executor::Executor;
+use super::room::{self, Route};
 use super::scan::parse_cursor;
 use super::step::Step;
 use super::streams::reading::Reading;
@@ -256,6 +258,9 @@ impl Step<'_, '_, '_> {
             return Err(Catalog::refused(spec, why));
         }
         let request = self.request;
+        if redis_size::is_enforced(self.scope.shared) {
+            room::admit(self.scope, spec, &request, Route::Client)?;
+        }
         let mut rewritten = rewrite(spec, &request, self.scope)?;
         if let Some(place) = rewritten.session {
             set::check_options(request, self.version())?;

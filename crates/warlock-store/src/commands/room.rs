@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use warlock_data::base::error::Outcome;
+use warlock_data::base::error::{CommandError, NO_ROOM, Outcome};
 use warlock_data::base::limits::{LOCK_BYTES, QUOTA_EXCESS_BYTES_LEAST, RESERVE_REQUEST_BYTES};
 use warlock_data::base::version::Feature;
 use warlock_keyspace::features::etcd::Space;
+use warlock_keyspace::features::redis_size;
 use warlock_keyspace::features::room::{self, Threshold};
 use warlock_keyspace::keyspace::quotas::{Quota, Quotas};
 use warlock_keyspace::keyspace::reserve::Need;
@@ -55,9 +56,9 @@ impl ScriptRoom {
         let mut is_admitted = needs_room.is_some();
         if needs_room != Some(false) && Threshold::Limit.is_reached(scope) {
             let need = if lengths().sum::<u64>() <= lock_bytes { Need::Script } else { Need::Data };
-            match room::admit(scope, need, Threshold::Limit) {
-                Err(text) if needs_room.is_some() => return Err(text.into()),
-                verdict => is_admitted = verdict.is_ok(),
+            is_admitted = room::draw(scope, need);
+            if !is_admitted && needs_room.is_some() {
+                room::refuse(scope, NO_ROOM)?;
             }
         }
         let may_lock = scope.tenant().is_some() && lengths().all(|bytes| bytes <= lock_bytes);
@@ -74,12 +75,23 @@ pub(crate) fn admit(
     route: Route,
 ) -> Outcome {
     if !scope.state().quotas.is_empty() {
-        admit_to_quotas(scope, spec, *request, route)?;
+        admit_to_quotas(scope, spec, *request, route).or_else(|it| refuse(scope, spec, &it))?;
     }
     if scope.state().is_short() { admit_to_memory(scope, spec, *request, route) } else { Ok(()) }
 }
 
-/// The same for a subscription or the source of a script, which has so many bytes.
+#[cold]
+fn refuse(scope: &mut Scope<'_>, spec: &CommandSpec, error: &CommandError) -> Outcome {
+    Ok(room::refuse(scope, error.text(spec.name))?)
+}
+
+/// Refuses a script or transaction if one of its commands has had no room. The caller undoes it.
+#[inline]
+pub(crate) fn check_commands(scope: &Scope<'_>) -> Outcome {
+    room::refusal(scope).map_or(Ok(()), |error| Err(error.to_owned().into()))
+}
+
+/// Like [`admit`], for a subscription or the source of a script, which has so many bytes.
 pub(super) fn admit_for_client(scope: &mut Scope<'_>, bytes: usize) -> Outcome {
     let need = if bytes as u64 <= RESERVE_REQUEST_BYTES { Need::Client } else { Need::Data };
     Ok(room::admit(scope, need, Threshold::Excess)?)
@@ -90,12 +102,34 @@ pub(super) fn admit_for_client(scope: &mut Scope<'_>, bytes: usize) -> Outcome {
 #[inline]
 pub(crate) fn check_excess(scope: &Scope<'_>) -> Outcome {
     let state = scope.state();
+    if let Some(refusal) = state.undo.as_ref().and_then(|undo| undo.app_refusal.clone()) {
+        return Err(refusal.into());
+    }
     if !state.quotas.is_any_changed() {
         return Ok(());
     }
     let has_forced = state.undo.as_ref().is_some_and(|undo| undo.exceeds_quota);
     let overrun = state.quotas.overrun(has_forced, scope.shared.version());
     overrun.map_or(Ok(()), |quota| Err(quota.refusal().into()))
+}
+
+/// Whether a command may grow the quota of an app by more than a full quota would notice. Other
+/// quotas let the consumers among these pass without a bound, but anybody can send them to an app.
+pub(super) fn may_grow_app(quotas: &Quotas, spec: &CommandSpec, request: Request<'_>) -> bool {
+    const GROWING: [&str; 6] =
+        ["hgetex", "shared.apply", "xautoclaim", "xclaim", "xnack", "xreadgroup"];
+    quotas.has_apps()
+        && (spec.moves_between_keys() || GROWING.contains(&spec.name))
+        && request.args().any(|word| quotas.of(word).is_some_and(Quota::is_of_app))
+}
+
+/// Has [`check_excess`] judge such a command even if the quota was full before it.
+pub(super) fn force_if_app_grows(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) {
+    if may_grow_app(&scope.state().quotas, spec, request)
+        && let Some(undo) = &mut scope.state_mut().undo
+    {
+        undo.exceeds_quota = true;
+    }
 }
 
 /// The keys that a command stores its arguments in, each with the bytes of those.
@@ -159,7 +193,9 @@ fn admit_to_memory(
         return Ok(());
     }
     let Some(need) = need(scope, spec, request)? else { return Ok(()) };
-    let is_data = matches!(route, Route::Script(ScriptRoom { may_lock: false, .. }));
+    // The reserve does not count the locks in a backing Redis, so its size has to end them.
+    let is_data = matches!(route, Route::Script(ScriptRoom { may_lock: false, .. }))
+        || (redis_size::is_enforced(scope.shared) && spec.is_on_values() && scope.is_overfull());
     Ok(room::admit(scope, if is_data { Need::Data } else { need }, threshold)?)
 }
 
@@ -200,6 +236,7 @@ fn admit_to_quotas(
     request: Request<'_>,
     route: Route,
 ) -> Outcome {
+    force_if_app_grows(scope, spec, request);
     if scope.state().quotas.is_any_full() {
         admit_to_full_quotas(scope, spec, request, route)?;
     }

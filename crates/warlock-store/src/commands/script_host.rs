@@ -22,6 +22,7 @@ use warlock_data::base::version::{Feature, Version};
 use warlock_data::log::entry::EntryId;
 use warlock_errors::texts::{DENIED_IN_SCRIPT, script};
 use warlock_keyspace::features::clients::unsettled;
+use warlock_keyspace::features::room::keep_whole;
 use warlock_keyspace::features::scripts::{
     Dialect, Dispatcher, Failure, Interpreter, Invocation, Registered,
 };
@@ -36,6 +37,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
 use super::legacy::Legacy as _;
+use super::redis_capacity;
 use super::room::{self, Route, ScriptRoom};
 use super::script_cache::ScriptCache;
 use super::script_call::{Call, Known, Sha};
@@ -163,6 +165,7 @@ impl Step<'_, '_, '_> {
             Some(_) | None => only_reads,
         };
         let needs_room = flags.map(|flags| !flags.only_reads() && !flags.ignores_memory());
+        redis_capacity::admit_script(self.scope, self.request)?;
         let room = ScriptRoom::of(self.scope, invocation.arguments, needs_room)?;
         // In a transaction it is that which is taken back.
         let is_alone = self.scope.state().undo.is_none();
@@ -181,7 +184,10 @@ impl Step<'_, '_, '_> {
         });
         let can_undo = self.scope.shared.backend.can_undo() && !mutant!(HalfScript);
         let is_exhausted = matches!(result, Err(Failure::Exhausted(_)));
-        let excess = if is_exhausted { Ok(()) } else { room::check_excess(self.scope) };
+        let excess = match is_exhausted {
+            true => Ok(()),
+            false => room::check_commands(self.scope).and_then(|()| room::check_excess(self.scope)),
+        };
         if !is_alone {
             self.note_left(&result, used_bytes);
         } else if (is_exhausted && can_undo) || excess.is_err() {
@@ -506,6 +512,9 @@ impl Dispatcher for Commands<'_, '_> {
             Class::Read | Class::Write => step.execute(self.executor, spec),
         }
         step.end_observed(self.executor, begun);
+        if self.room.has_written {
+            keep_whole(self.scope);
+        }
         if self.scope.budget.is_exhausted() || self.scope.compound.is_obstructed() {
             return Err(Exhausted::Fuel);
         }

@@ -14,7 +14,8 @@ use warlock_keyspace::keyspace::clients::blocked::{Waiter, Wanted};
 use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::records::{
     FEEDS, LOCK_CLAIM, LOCK_DEADLINES, LOCK_QUEUE, OBJECT_CLIENTS, OBJECT_HISTORY, QUOTA,
-    QUOTA_PREFIXES, RECORDS, REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, is_etcd, record,
+    QUOTA_PREFIXES, RECORDS, REDIS_REPLIES, REDIS_SIZE, SESSION, SUBSCRIPTION, WAITER, is_etcd,
+    record,
 };
 use warlock_keyspace::snapshot::restore::Restore;
 use wincode::deserialize_exact;
@@ -39,12 +40,11 @@ const LONG_KEY: &str = "key longer than 255 bytes";
 pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     let without_redis =
         [PINNED, SWAPPED, FEEDS, FEED, OBJECT_CLIENTS, OBJECT_HISTORY, QUOTA, QUOTA_PREFIXES];
-    let records = RECORDS
-        .iter()
-        .map(|(.., name)| *name)
-        .filter(|name| *name != REDIS_REPLIES && !without_redis.contains(name));
+    let records = RECORDS.iter().map(|(.., name)| *name).filter(|name| {
+        ![REDIS_REPLIES, REDIS_SIZE].contains(name) && !without_redis.contains(name)
+    });
     let of_backend: &[&str] = match has_redis {
-        true => &[REDIS_DATA, REDIS_REPLIES],
+        true => &[REDIS_DATA, REDIS_REPLIES, REDIS_SIZE],
         false => &without_redis,
     };
     let names = records

@@ -104,7 +104,7 @@ pub(super) fn budget(state: &State, history: u64) -> u64 {
     let wanted = state.settings.etcd_history_bytes();
     let Some(limit) = state.memory_max else { return wanted };
     let most = wanted.min(limit / ETCD_HISTORY_SHARE);
-    if state.settings.eviction != Policy::None && state.shortage.is_none() {
+    if state.settings.eviction != Policy::None && !state.has_shortage() {
         return most;
     }
     let data = state.stats.used_bytes.saturating_sub(history + state.stats.history_bytes());

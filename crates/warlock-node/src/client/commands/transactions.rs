@@ -1,7 +1,7 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Property, Wrapper, parse_serial};
+use warlock_store::{CommandSpec, Feature, Property, Wrapper, parse_serial};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::row::{Kind, Needs, Row, command};
@@ -68,7 +68,9 @@ fn exec_once(call: &mut Call<'_>) -> Outcome {
         serial => serial,
     };
     let serial = serial.inspect_err(|_| state.discard())?;
-    let (mut transaction, agenda, demand) = state.end(call.connection.database)?;
+    let checks_refused = call.node.shared.store.has(Feature::RefusedRepeats);
+    let (mut transaction, agenda, demand) =
+        state.end_once(call.connection.database, checks_refused)?;
     transaction.execute_once(serial);
     Ok(Next::Execute { transaction, agenda, demand })
 }

@@ -3,6 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
+use warlock_errors::split_reply;
 use warlock_errors::texts::EXEC_REFUSED;
 use warlock_resp::{Protocol, Request};
 use warlock_store::entry::ConnectionId;
@@ -15,6 +16,7 @@ use crate::client::limits::QUEUED_HERE_MAX;
 use crate::scheduler::Demand;
 
 const OPEN: &str = "commands are queued only after MULTI";
+const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 const TOO_LONG: &str = "ERR the transaction is longer than client.request_bytes_max";
 const TOO_MANY: &str = "ERR a transaction has at most 1000 commands about the connection or the \
                         server: send fewer at once";
@@ -37,6 +39,10 @@ pub(crate) struct TransactionState {
     selects: Option<u8>,
     /// How many `WATCH` commands it has sent to the log.
     registrations: u64,
+    /// The error of a command without room that was answered with `QUEUED`. `EXEC` replies it.
+    withheld_error: Option<String>,
+    /// The error of a command that may pass when it is sent again.
+    transient_error: Option<String>,
 }
 
 /// Why the function of a connection command is called.
@@ -58,6 +64,8 @@ struct Open {
     database: u8,
     /// A command was refused, so `EXEC` will abort.
     is_doomed: bool,
+    /// A refused command is not among the queued ones.
+    is_incomplete: bool,
     effect: Effect,
     /// A queued command on data is no renewal of a lease.
     exceeds_renewals: bool,
@@ -242,9 +250,43 @@ impl TransactionState {
             return format!("{EXEC_REFUSED}{reason}");
         }
         if let Some(open) = &mut self.open {
-            open.is_doomed = true;
+            (open.is_doomed, open.is_incomplete) = (true, true);
+            if is_transient(&text) {
+                self.transient_error = Some(text.clone());
+            }
         }
         text
+    }
+
+    /// Records that the last queued command has no room, which dooms the transaction.
+    pub(crate) fn note_out_of_memory(&mut self, withheld_error: Option<String>) {
+        self.open.as_mut().expect(OPEN).is_doomed = true;
+        self.withheld_error = self.withheld_error.take().or(withheld_error);
+    }
+
+    /// Like [`end`](Self::end), for `SESSION.ONCE`. A doomed transaction may repeat an executed
+    /// one. If the log `checks_refused` ones, it therefore goes there, but only to find its reply.
+    ///
+    /// # Errors
+    /// The error reply.
+    pub(crate) fn end_once(
+        &mut self,
+        database: u8,
+        checks_refused: bool,
+    ) -> Result<(Transaction, Agenda, Demand), String> {
+        if let Some(error) = self.transient_error.take() {
+            self.discard();
+            return Err(error);
+        }
+        if let Some(open) = self.open.as_mut().filter(|open| open.is_doomed && checks_refused) {
+            open.is_doomed = false;
+            if open.is_incomplete {
+                (self.next, open.demand) = Default::default();
+            }
+            let error = self.withheld_error.take();
+            self.next.push_stop(Stop::Refuse(error.as_deref().unwrap_or(ABORTED).as_bytes()));
+        }
+        self.end(database)
     }
 
     /// Ends the transaction of a connection that has selected `database`. Returns it with its
@@ -252,15 +294,13 @@ impl TransactionState {
     ///
     /// # Errors
     /// The error reply.
-    pub(crate) fn end(
-        &mut self,
-        database: u8,
-    ) -> Result<(Transaction, Agenda, Demand), &'static str> {
+    pub(crate) fn end(&mut self, database: u8) -> Result<(Transaction, Agenda, Demand), String> {
         let demand = self.demand();
         let open = self.open.take().ok_or("ERR EXEC without MULTI")?;
         let (transaction, agenda) = (mem::take(&mut self.next), mem::take(&mut self.agenda));
+        self.transient_error = None;
         if open.is_doomed {
-            return Err("EXECABORT Transaction discarded because of previous errors.");
+            return Err(self.withheld_error.take().unwrap_or_else(|| ABORTED.to_owned()));
         }
         self.selects = Some(open.database).filter(|it| *it != database);
         Ok((transaction, agenda, demand))
@@ -333,4 +373,9 @@ impl TransactionState {
     pub(crate) fn queued_bytes(&self) -> usize {
         self.next.length() + self.agenda.bytes()
     }
+}
+
+/// Whether an error tells the client to send the same request again.
+pub(crate) fn is_transient(error: &str) -> bool {
+    matches!(split_reply(error).0, "LOADING" | "CLUSTERDOWN")
 }

@@ -8,7 +8,7 @@ use warlock_data::base::limits::{CLIENTS, PARTS};
 use warlock_data::log::directive::Directive;
 use warlock_keyspace::features::clients::{self, offers, subscriptions};
 use warlock_keyspace::features::eviction::chooser::Chooser;
-use warlock_keyspace::features::{parts, room, settings, watches};
+use warlock_keyspace::features::{apps, parts, quotas, redis_size, room, settings, watches};
 use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::refusals::Context;
 use warlock_resp::{ReplyWriter, Request, mutant};
@@ -59,11 +59,16 @@ impl Applier {
                 settings::limit_memory(keyspace, bytes, &exists);
                 room::store(keyspace);
             }
+            (Directive::Size(content), _) => redis_size::record(keyspace, content),
             (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
             (Directive::Admin(act), _) => {
                 let before = Arc::clone(&keyspace.state.access);
                 admin::apply(keyspace, act, &exists, reply);
                 rights::revoke(keyspace, &before);
+                if !Arc::ptr_eq(&before, &keyspace.state.access) {
+                    apps::end_removed(keyspace, &before);
+                    quotas::link_apps(keyspace);
+                }
             }
             (Directive::Address(address), _) => address.clone_into(&mut self.address),
             (Directive::Modules(it), _) => settings::name_module_commands(keyspace, it, &exists),

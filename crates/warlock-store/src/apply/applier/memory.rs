@@ -3,8 +3,9 @@
 use warlock_data::base::limits::EVICTED_PER_BATCH;
 use warlock_data::base::version::Feature;
 use warlock_keyspace::features::eviction::{self, victims};
-use warlock_keyspace::features::history;
+use warlock_keyspace::features::{history, redis_size};
 use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::redis_size::Measurement;
 use warlock_keyspace::keyspace::settings::Policy;
 
 use super::{Applier, Batch};
@@ -14,6 +15,13 @@ impl Applier {
     #[must_use]
     pub const fn used_bytes(&self) -> u64 {
         self.keyspace.state.stats.used_bytes
+    }
+
+    /// The recorded size of a backing Redis, and a newer one that the master should propose as
+    /// [`Directive::Size`](crate::Directive::Size).
+    #[must_use]
+    pub fn redis_size_update(&self) -> Option<[Measurement; 2]> {
+        redis_size::update(&self.keyspace)
     }
 
     /// Frees memory at the end of a batch. Returns whether the next batch must go on.

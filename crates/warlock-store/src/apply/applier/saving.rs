@@ -2,7 +2,9 @@
 
 use warlock_data::storage::saved::Header;
 use warlock_keyspace::features::locks::{self, LockSummary};
-use warlock_keyspace::features::{etcd, eviction, feeds, history, quotas, room, settings};
+use warlock_keyspace::features::{
+    etcd, eviction, feeds, history, quotas, redis_size, room, settings,
+};
 use warlock_keyspace::keyspace::clients::Clients;
 use warlock_keyspace::keyspace::state::Replaced;
 use warlock_keyspace::snapshot::install::Restored;
@@ -79,6 +81,7 @@ impl Applier {
         locks::load(&mut self.keyspace);
         quotas::load(&mut self.keyspace);
         room::load(&mut self.keyspace);
+        redis_size::load(&mut self.keyspace);
         etcd::recount(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
         self.publish_counts();

@@ -20,7 +20,7 @@ use crate::apply::reader::Reader;
 use crate::commands::spec::{Class, CommandSpec, Group, Growth, LockTarget, ScriptName, Wrapper};
 
 /// The footprint of one batch, while it is entered into the marks.
-pub(super) struct Footprint<'a> {
+pub(crate) struct Footprint<'a> {
     reader: &'a Reader,
     marks: &'a Marks,
     /// Present if the applier holds no lock, so that a look at the state cannot wait.
@@ -32,7 +32,7 @@ pub(super) struct Footprint<'a> {
 }
 
 impl<'a> Footprint<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         (reader, marks): (&'a Reader, &'a Marks),
         keyspace: Option<&'a Keyspace>,
         mark: u64,
@@ -40,7 +40,7 @@ impl<'a> Footprint<'a> {
         Self { reader, marks, keyspace, hasher: reader.shared.hasher(), mark, growth: BATCH_GROWTH }
     }
 
-    pub(super) fn add(&mut self, head: Head, request: Request<'_>, part_name_length: usize) {
+    pub(crate) fn add(&mut self, head: Head, request: Request<'_>, part_name_length: usize) {
         match head.kind {
             Kind::Command(_) => self.command(request),
             Kind::Transaction => self.transaction(request.arg(1).unwrap_or_default()),
@@ -67,13 +67,14 @@ impl<'a> Footprint<'a> {
     }
 
     /// The most bytes that the entries add to the data, apart from feeds and blocked clients.
-    pub(super) const fn growth(&self) -> u64 {
+    pub(crate) const fn growth(&self) -> u64 {
         self.growth
     }
 
     fn directive(&mut self, directive: Directive<'_>, part_name_length: usize) {
         match directive {
             Directive::Limit(_)
+            | Directive::Size(_)
             | Directive::Configure(_)
             | Directive::Admin(_)
             | Directive::Resume(_)
@@ -140,7 +141,10 @@ impl<'a> Footprint<'a> {
             match (head.kind, Stop::parse(request)) {
                 (Kind::Command(_), _) => self.command(request),
                 (_, Some(Stop::Once(_))) => self.grow(KEPT_REPLY_LENGTH as u64 + ITEM_GROWTH),
-                (_, Some(Stop::Look | Stop::Count | Stop::Speak(_) | Stop::Track)) => {
+                (
+                    _,
+                    Some(Stop::Look | Stop::Count | Stop::Speak(_) | Stop::Track | Stop::Refuse(_)),
+                ) => {
                     self.grow_by_words(request);
                 }
                 (_, Some(Stop::Act(_)) | None) => self.area(Area::Rules),
@@ -283,32 +287,3 @@ const BYTE_GROWTH: u64 = 6;
 
 /// What a command adds when a small value takes the encoding of a large one.
 const ITEM_GROWTH: u64 = 20 * 1024;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::conformance::Replica;
-
-    #[test]
-    fn a_command_adds_no_more_than_its_forecast() {
-        let (mut replica, marks) = (Replica::new(crate::new(4)), Marks::default());
-        let fields = String::from_iter((0..100).map(|it| format!(" {it:01000} v")));
-        let mut lines = vec![format!("HSETEX long EX 9999 FIELDS 100{fields}")];
-        for it in 0..140 {
-            lines.push(format!("ZADD z {it} {it:023}"));
-            lines.push(format!("HSET h {it:015} {it:015}"));
-            lines.push(format!("SADD s {it:031}"));
-        }
-        lines.extend([format!("SET text {:016000}", 0), "RENAME z y".to_owned()]);
-        lines.extend((0..100).map(|it| format!("APPEND text {it:010}")));
-        lines.extend((0..520).map(|it| format!("SADD numbers {}", i64::MIN + it)));
-        for line in lines {
-            let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
-            let before = replica.reader.used_bytes();
-            assert!(!replica.apply(&words).starts_with(b"-"), "{line:.30}");
-            let mut footprint = Footprint::new((&replica.reader, &marks), None, 1);
-            crate::conformance::with_request(&words, |it| footprint.command(*it));
-            assert!(replica.reader.used_bytes() <= before + footprint.growth(), "{line:.30}");
-        }
-    }
-}

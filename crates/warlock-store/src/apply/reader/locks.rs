@@ -3,6 +3,7 @@
 use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::LOCKS;
 use warlock_data::log::entry::User;
+use warlock_data::log::transaction::Serial;
 use warlock_keyspace::features::locks::Locks;
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::visibility::{Asker, KeyVisibility};
@@ -59,6 +60,23 @@ impl LockSight {
 }
 
 impl Reader {
+    /// Whether a call has used `serial`, in a session that `user` may see.
+    ///
+    /// # Errors
+    /// The state cannot be read now.
+    pub fn has_used_serial(&self, user: User, serial: Serial) -> Outcome<bool> {
+        if !self.shared.hasher().is_seeded() {
+            return Ok(false);
+        }
+        let user = if user == User::ANONYMOUS { User::DEFAULT } else { user };
+        Locks::with(&mut Scope::of_reader(&self.shared, LOCKS, 0, None), |locks| {
+            let session = locks.sessions().record(serial.session())?;
+            let is_visible = session.is_some_and(|it| [User::ANONYMOUS, user].contains(&it.user));
+            let last = locks.calls().last_serial(serial.session())?;
+            locks.scope.release().map(|()| is_visible && (1..=last).contains(&serial.number()))
+        })
+    }
+
     /// The newest holders of a native lock. One whose time is up counts until the log removes it.
     ///
     /// # Errors

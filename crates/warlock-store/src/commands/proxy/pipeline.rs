@@ -18,6 +18,7 @@ use warlock_data::log::entry::{Entries, Head, Kind};
 use warlock_data::storage::redis::ClosedGate;
 use warlock_data::storage::redis::exchange::{Answers, Exchange};
 use warlock_keyspace::features::parts::STRINGS;
+use warlock_keyspace::features::redis_size;
 use warlock_keyspace::features::shadows::{self, PROBE, change_redis, deadline_of};
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::notification::Notification;
@@ -32,6 +33,7 @@ use super::lookups::Evidence;
 use super::witness::{Witness, may_change_any_key};
 use crate::commands::executor::Executor;
 use crate::commands::proxy::{self, Rewritten};
+use crate::commands::redis_capacity;
 use crate::commands::spec::{Class, CommandSpec, Property, Rewrite};
 
 /// The applier's use of the backing Redis during a batch.
@@ -114,6 +116,9 @@ impl Run {
         let evidence = is_own.then(ask).flatten();
         let index = self.exchange.push(scope.db, protocol, rewritten.words());
         let is_write = spec.class == Class::Write;
+        if is_write && spec.needs_room(request) {
+            redis_size::note_write(scope, redis_capacity::growth(spec, *request));
+        }
         if is_write {
             self.exchange.slot = Some(scope.state().slot);
             self.is_probed = self.is_probed
@@ -331,6 +336,7 @@ impl Executor {
                     scope.state_mut().user = user;
                     if self.commands.judge(scope.state(), (spec, &request), db).is_err()
                         || may_wait(scope.state(), head, request)
+                        || may_lack_memory(scope, spec, &request)
                     {
                         break 'run;
                     }
@@ -365,6 +371,13 @@ impl Executor {
         self.pipeline.run = run.send(scope);
         observer.iter_mut().for_each(|it| it.end_exchange(self.pipeline.run.calls.len()));
     }
+}
+
+/// Whether a command may be refused or postponed for lack of room, which only its own step does.
+fn may_lack_memory(scope: &Scope<'_>, spec: &CommandSpec, request: &Request<'_>) -> bool {
+    (scope.state().is_short() || scope.state().awaits_redis_size())
+        && redis_size::is_enforced(scope.shared)
+        && spec.needs_room(request)
 }
 
 /// Whether a key that a write names has a deadline, which it may clear or carry to another.

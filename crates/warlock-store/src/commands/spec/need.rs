@@ -19,6 +19,34 @@ impl CommandSpec {
         self.keys[1].is_some() && self.keys[0].is_some_and(|key| key.flags.ends_with("delete"))
     }
 
+    /// The highest byte of its first key that `request` writes at an offset, if it names one.
+    pub(crate) fn write_offset(&self, request: Request<'_>) -> Option<u64> {
+        let number = |word: &[u8]| str::from_utf8(word).ok()?.parse::<u64>().ok();
+        // The byte of a bit offset. `#N` counts fields, which have at most 8 bytes.
+        let byte = |word: &[u8]| match word.strip_prefix(b"#") {
+            Some(index) => number(index).map(|index| index.saturating_mul(8)),
+            None => number(word).map(|bit| bit / 8),
+        };
+        match self.name {
+            "setrange" => number(request.arg(2)?),
+            "setbit" => byte(request.arg(2)?),
+            "bitfield" => {
+                let is_type = |at: &usize| {
+                    matches!(request[*at], [b'i' | b'u' | b'I' | b'U', b'1'..=b'9', ..])
+                };
+                (2..request.len() - 1).filter(is_type).filter_map(|at| byte(&request[at + 1])).max()
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether it may store what other keys hold.
+    pub(crate) fn copies_keys(&self) -> bool {
+        matches!(self.name, "copy" | "bitop")
+            || self.name.ends_with("store")
+            || self.rights.store_option.is_some()
+    }
+
     /// Whether it is `ETCD.TXN`, whose need depends on the keys that exist.
     pub(crate) const fn is_etcd_transaction(&self) -> bool {
         matches!(self.rights.extra, Extra::Etcd) && self.has_flag(Flag::DenyOom)

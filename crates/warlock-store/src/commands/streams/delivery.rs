@@ -5,6 +5,7 @@ use warlock_data::base::placement::Key;
 use warlock_data::base::version::{Feature, Version};
 use warlock_data::value::stream::{Group, Id, Pending, Stream};
 use warlock_keyspace::features::clients::blocked::Wait;
+use warlock_keyspace::features::room;
 use warlock_resp::ReplyWriter;
 
 use super::consumers::{checked, given, introduce, no_group, see};
@@ -62,7 +63,7 @@ pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     // It goes on when the memory is full, as that empties streams; but what is pending grows.
     if new > 0 && !reading.needs_no_confirmation && step.scope.is_overfull() {
-        return refuse(OVERFULL);
+        room::refuse(step.scope, OVERFULL)?;
     }
     give(step, &reading, wanted, ages)
 }

@@ -1,8 +1,11 @@
 //! One user's mistake beside the locks of another.
 
+mod apps;
+mod backing;
 mod quotas;
 mod reserve;
 mod tables;
+mod whole;
 
 use crate::trio::{Trio, Who};
 
