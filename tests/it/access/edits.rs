@@ -20,7 +20,7 @@ fn restart(cluster: &mut Cluster, id: u16, flags: &[&str]) {
     await_ready(cluster.node(id));
 }
 
-fn await_ready(node: &Node) {
+pub(super) fn await_ready(node: &Node) {
     eventually("the node is ready", || {
         let page = node.page("/readyz").map_err(|error| error.to_string())?;
         (page.status == 200).then_some(()).ok_or(page.body)
@@ -70,6 +70,33 @@ fn a_reload_applies_an_edit_and_survives_a_wrong_one() {
     cluster.node_mut(1).terminate();
     let refused = cluster.node_mut(1).start_and_fail();
     assert!(refused.code == Some(2) && refused.log.contains("security.users_file"), "{refused:?}");
+}
+
+#[test]
+fn an_edit_that_only_the_log_refuses_is_reported() {
+    // The hosts of both apps are more than the cluster can keep closed.
+    let app = |name: &str| {
+        let hosts = String::from_iter((0..520).map(|it| format!(" %R~app-host:{it}.{name}.test")));
+        format!("user app:{name}{hosts}\n")
+    };
+    let (file, apps) = (tempfile::NamedTempFile::new().unwrap(), app("a") + &app("b"));
+    let mut cluster = with_users(file.path(), &apps, 1);
+    // Until then, a refusal would stop the node.
+    eventually("the node has settled", || {
+        let applied = fs::read_to_string(cluster.node(1).data.join("applied")).unwrap_or_default();
+        applied.contains("app:b").then_some(()).ok_or(applied)
+    });
+    fs::write(file.path(), format!("{ADMIN}user added on >new")).unwrap();
+    cluster.node(1).reload();
+    cluster.node(1).await_log("the cluster has refused the edit of user added, user app:a");
+    cluster.node_mut(1).terminate();
+    let refused = cluster.node_mut(1).start_and_fail();
+    assert!(refused.code == Some(2) && refused.log.contains("no room to keep"), "{refused:?}");
+
+    fs::write(file.path(), format!("{ADMIN}{}user added on >new", app("a"))).unwrap();
+    cluster.node_mut(1).start();
+    await_ready(cluster.node(1));
+    assert!(logs_in(cluster.node(1), "added new"));
 }
 
 #[test]

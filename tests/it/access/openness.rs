@@ -59,6 +59,38 @@ fn a_deleted_user_takes_its_certificates_with_it() {
 }
 
 #[test]
+fn a_user_is_deleted_and_revoked_however_many_were_before() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let users_file = format!("{:?}", file.path().display().to_string());
+    let cluster =
+        Cluster::builder().nodes(1).with_gateway().set("security.users_file", &users_file);
+    let mut secured = warlock_tests::Secured::new(cluster.start());
+    secured.exec("CONFIG SET tls-auth-clients-user CN");
+    let certificates = ["first", "last", "stays"].map(|name| {
+        secured.exec(&format!("ACL SETUSER {name} on ~* +@all"));
+        secured.done(&["cert", "issue", name])
+    });
+    secured.exec("ACL DELUSER first");
+    secured.exec("ACL SAVE");
+    let saved = fs::read_to_string(file.path()).unwrap();
+    let jobs = String::from_iter((0..1100).map(|it| format!("user job-{it}\n")));
+    for content in [saved.clone() + &jobs, saved] {
+        fs::write(file.path(), content).unwrap();
+        assert_eq!(secured.exec("ACL LOAD"), "OK");
+    }
+    secured.exec("WARLOCK SNAPSHOT");
+    assert_eq!(secured.exec("ACL DELUSER last"), "1");
+    secured.cluster.node_mut(1).terminate();
+    secured.cluster.node_mut(1).start();
+    super::edits::await_ready(secured.cluster.node(1));
+    for name in ["first", "last"] {
+        secured.exec(&format!("ACL SETUSER {name} on ~* +@all"));
+    }
+    let statuses = certificates.map(|it| secured.gateway(1, Some(&it)).get("/v1/keys").status);
+    assert_eq!(statuses, [401, 401, 200]);
+}
+
+#[test]
 fn a_removed_node_keeps_no_key() {
     let mut secured = warlock_tests::Secured::new(Cluster::start());
     secured.done(&["remove", "n3", "--yes"]);

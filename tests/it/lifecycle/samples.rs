@@ -230,12 +230,15 @@ impl Generator {
     }
 
     /// Creates a user with every kind of rule, changes the last one, and deletes the one before.
+    /// Each deletion adds to the revoked certificates, which only the digests show.
     pub(super) fn write_users(&mut self) {
         let round = self.round;
         self.run(&format!(
             "ACL SETUSER user{round} reset on >password{round} >other ~round{round}:* %R~*:[0-9] \
              &news:* db=0,{SAMPLE_DB} +@read -@hash +config|get +select|1 (+set %W~written)"
         ));
+        self.run(&format!("ACL SETUSER job{round}"));
+        self.run(&format!("ACL DELUSER job{round}"));
         if let Some(last) = round.checked_sub(1) {
             self.run(&format!("ACL SETUSER user{last} off skip-sanitize-payload -get"));
         }
@@ -269,15 +272,34 @@ impl Generator {
         self.has_quota = text(&self.run(&format!("WARLOCK QUOTA SET quota{round}: 1"))) == "OK";
     }
 
-    /// Checks that a node knows the newest quota and its key, unless the back end refuses quotas.
+    /// Has a visitor of an app leave a script, a lock and a session.
+    pub(super) fn write_app(&mut self, address: SocketAddr) {
+        let round = self.round;
+        self.run("ACL SETUSER app:life on >visit ~app:life:* %R~app-host:life.local +@lock +eval");
+        self.run("WARLOCK QUOTA SET app:life: 1mb");
+        let lines = [
+            "AUTH app:life visit".to_owned(),
+            format!("EVAL return'visited:{round}' 0"),
+            format!("LOCK.ACQUIRE app:life:{round} tab PX {DAY_MS}"),
+            format!("SESSION.OPEN {DAY_MS}"),
+        ];
+        let replies = Connection::new(address).pipeline(&lines.map(|line| words(&line)));
+        assert!(!replies.iter().any(|reply| text(reply).starts_with('-')), "{replies:?}");
+    }
+
+    /// Checks that a node knows the newest quota and its key, and what the app holds, unless the
+    /// back end refuses quotas.
     pub(super) fn check_quotas(&self, address: SocketAddr) {
-        let expected = Vec::from_iter(self.has_quota.then(|| format!("quota{}:", self.round - 1)));
+        let mut expected = vec!["app:life:".to_owned(), format!("quota{}:", self.round - 1)];
+        expected.retain(|_| self.has_quota);
         warlock_tests::eventually("the quota is full", || {
             let reply = text(&Connection::new(address).call("WARLOCK QUOTA LIST"));
             let list: serde_json::Value = serde_json::from_str(&reply).expect("a list is JSON");
             let all = list["quotas"].as_array().into_iter().flatten();
             let full = all.filter(|it| it["counted"] == true && it["used_bytes"] != 0);
-            full.map(|it| &it["prefix"]).eq(&expected).then_some(()).ok_or(reply)
+            let is_held = |name| list["quotas"][0]["app_bytes"][name].as_u64() > Some(0);
+            let has_app = ["locks", "sessions", "scripts"].map(is_held) == [self.has_quota; 3];
+            (full.map(|it| &it["prefix"]).eq(&expected) && has_app).then_some(()).ok_or(reply)
         });
     }
 

@@ -119,6 +119,10 @@ impl Requests {
             let _ = fs::remove_file(&path);
             self.proposed = None;
         } else if self.proposed.is_none_or(|it| it.elapsed() > REPETITION) {
+            let refusal = shared.store.security().refused_acts.take(&act.encode());
+            if let Some(why) = refusal.filter(|_| self.proposed.is_some()) {
+                tracing::error!("the cluster has refused {}: {why}", act.text);
+            }
             shared.propose(act);
             self.proposed = Some(Instant::now());
         }

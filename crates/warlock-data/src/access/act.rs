@@ -4,6 +4,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::{
     Edit, PassChange, PlacementChange, Ports, TokenChange, TrustChange, Users, UsersChange,
+    UsersDraft,
 };
 use crate::log::entry::User;
 
@@ -90,7 +91,12 @@ impl UsersChange {
     }
 }
 
+const _: () = assert!(Act::CHANGES_MAX * size_of::<Change>() <= 4 << 20, "the limit of wincode");
+
 impl Act {
+    /// The most changes that an act can be relied on to encode.
+    pub const CHANGES_MAX: usize = 25_000;
+
     /// An act of a node itself.
     #[must_use]
     pub fn of_node(text: impl Into<String>, changes: Vec<Change>) -> Self {
@@ -101,7 +107,7 @@ impl Act {
     /// Whether clients must log in once it is applied to these users.
     #[must_use]
     pub fn ends_anonymity(&self, users: &Users) -> bool {
-        let mut users = users.clone();
+        let mut users = UsersDraft::of(users);
         for change in &self.changes {
             if let Change::Users(change) = change
                 && users.apply(change.clone()).is_err()
@@ -109,7 +115,7 @@ impl Act {
                 return false;
             }
         }
-        users.acting(User::ANONYMOUS).is_err()
+        users.finish().acting(User::ANONYMOUS).is_err()
     }
 
     /// The content of its directive.

@@ -3,10 +3,13 @@
 //! An operator makes the same edit on every node, and each of them proposes it. The history tells
 //! the first from the others, so a later node does not undo what was changed in between (A17).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use wincode::{SchemaRead, SchemaWrite};
+use xxhash_rust::xxh3::xxh3_64;
 
+use super::index::HashIndex;
+use super::memo::Memo;
 use crate::base::limits::EDITS_KEPT;
 
 /// The key of the [`Declarations`] in their hidden database.
@@ -18,9 +21,12 @@ pub struct Declarations {
     /// The number of the newest edit. They count from 1.
     pub count: u64,
     /// The setting and the new value of the last edits, oldest first.
-    history: Vec<(u64, u64)>,
+    history: VecDeque<(u64, u64)>,
     /// The ports of the members that `warlock-admin init` or `join` has set up, for a restore.
     pub ports: BTreeMap<u16, Ports>,
+    /// The numbers of the edits in the history.
+    #[wincode(skip)]
+    index: Memo<HashIndex>,
 }
 
 /// A change of one setting on a node. Settings and values are digests.
@@ -68,16 +74,33 @@ impl Declarations {
         let is_new = !self.has(edit);
         if is_new {
             self.count += 1;
-            self.history.push((edit.setting, edit.value));
+            self.history.push_back((edit.setting, edit.value));
+            if let Some(index) = self.index.derived_mut() {
+                index.insert(hash((edit.setting, edit.value)), self.count);
+            }
             self.history.drain(..self.history.len().saturating_sub(EDITS_KEPT));
         }
         is_new
     }
 
     fn numbers(&self, setting: u64, value: u64) -> impl Iterator<Item = u64> {
-        let numbered = (1..=self.count).rev().zip(self.history.iter().rev());
-        numbered.filter(move |it| *it.1 == (setting, value)).map(|it| it.0)
+        let index = self.index.or_derive(|| {
+            HashIndex::of(self.history.iter().rev().map(|it| hash(*it)).zip((1..=self.count).rev()))
+        });
+        let numbers = index.candidates(hash((setting, value)));
+        numbers.filter(move |number| self.numbered(*number) == Some((setting, value)))
     }
+
+    /// The setting and the value of an edit, unless it is forgotten.
+    fn numbered(&self, number: u64) -> Option<(u64, u64)> {
+        #[cfg(test)]
+        super::growth::note_read();
+        self.history.iter().nth_back(usize::try_from(self.count - number).ok()?).copied()
+    }
+}
+
+fn hash((setting, value): (u64, u64)) -> u64 {
+    xxh3_64([setting.to_le_bytes(), value.to_le_bytes()].as_flattened())
 }
 
 #[cfg(test)]
@@ -106,9 +129,23 @@ mod tests {
 
     #[test]
     fn the_oldest_edits_are_forgotten() {
-        let (count, history) = (EDITS_KEPT as u64, vec![(2, 0); EDITS_KEPT]);
+        let (count, history) =
+            (EDITS_KEPT as u64, (0..EDITS_KEPT as u64).map(|it| (2, it)).collect());
         let mut all = Declarations { count, history, ..Declarations::default() };
         let edit = all.edit(1, [1, 2], count);
         assert!(all.add(edit) && all.has(edit) && all.history.len() == EDITS_KEPT);
+        assert_eq!(
+            [0, 1].map(|value| all.has(Edit { setting: 2, value, after: 0 })),
+            [false, true]
+        );
+    }
+
+    #[test]
+    fn the_record_has_its_released_layout() {
+        let mut all = Declarations::default();
+        assert!(all.add(Edit { setting: 5, value: 6, after: 0 }));
+        let stored = [1_u64, 1, 5, 6, 0].map(u64::to_le_bytes).concat();
+        assert_eq!(wincode::serialize(&all).unwrap(), stored);
+        assert_eq!(wincode::deserialize_exact::<Declarations>(&stored).unwrap(), all);
     }
 }

@@ -11,6 +11,10 @@ mod act;
 mod apps;
 mod audit;
 mod declarations;
+#[cfg(test)]
+mod growth;
+mod index;
+mod memo;
 mod passes;
 mod placement;
 mod policy;
@@ -19,23 +23,26 @@ mod tokens;
 mod trust;
 mod users;
 
+use std::sync::Arc;
+
 use wincode::{SchemaRead, SchemaWrite};
 
 use crate::log::entry::User;
 
 pub use act::{Act, Change};
-pub use apps::FORMER_HOSTS;
+pub use apps::{APP_PREFIX, FORMER_HOSTS, HostKeeper};
 pub use audit::AuditRecord;
 pub use declarations::{DECLARATIONS, Declarations, Edit, Ports};
 pub use passes::{Basis, Bearer, Pass, PassChange, PassKey, Term};
 pub use placement::{Placed, Placement, PlacementChange, Wishes};
 pub use policy::{CertificateField, Policy, Requirement};
-pub use revocations::REVOKED;
+pub use revocations::rules::REVOKED;
+pub use revocations::{REVOCATIONS, Revocations};
 pub use tokens::{Token, TokenChange, Tokens};
 pub use trust::{Authority, Fingerprint, PendingKeys, Trust, TrustChange};
 pub use users::Rights;
 pub use users::{
-    Account, CATEGORIES, Catalog, CommandKind, Denial, Selector, Users, UsersChange,
+    Account, CATEGORIES, Catalog, CommandKind, Denial, Selector, Users, UsersChange, UsersDraft,
     without_secrets,
 };
 
@@ -57,9 +64,18 @@ pub struct Access {
     pub tokens: Tokens,
     /// The id of the last charter that was applied: what a founded or restored cluster begins with.
     pub founded: Option<u128>,
+    /// The revoked certificates. They are stored in a record of their own.
+    #[wincode(skip)]
+    pub revocations: Arc<Revocations>,
 }
 
 impl Access {
+    /// The Unix time before which the certificates of the user with this name are void.
+    #[must_use]
+    pub fn revoked_before(&self, name: &str) -> u64 {
+        self.revocations.revoked_before(name).max(self.users.revoked_before(name))
+    }
+
     /// Whether there is any user but a `default` that anybody can be, and that may do everything.
     #[must_use]
     pub fn has_users(&self) -> bool {

@@ -5,22 +5,25 @@
 
 mod account;
 mod denial;
+mod draft;
 mod file;
 mod globs;
-mod memo;
 mod rules;
 mod selector;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use wincode::{SchemaRead, SchemaWrite};
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::limits::{USER_NAME_LENGTH, USERS_LENGTH, USERS_MAX};
+use super::index::HashIndex;
+use super::memo::Memo;
+use crate::base::limits::USER_NAME_LENGTH;
 use crate::log::entry::User;
 
 pub use account::Account;
 pub use denial::Denial;
+pub use draft::UsersDraft;
 pub use globs::Rights;
 pub use rules::{CATEGORIES, Catalog, CommandKind, without_secrets};
 pub use selector::Selector;
@@ -32,6 +35,8 @@ pub struct Users {
     accounts: Vec<Arc<Account>>,
     /// The highest number that was ever given (A1).
     newest: User,
+    #[wincode(skip)]
+    by_name: Memo<HashIndex>,
 }
 
 /// A change of [`Users`]. The order of the variants is part of the log format.
@@ -65,76 +70,22 @@ impl UsersChange {
 
 impl Default for Users {
     fn default() -> Self {
-        Self { accounts: vec![Arc::new(Account::first_default())], newest: User::DEFAULT }
+        let accounts = vec![Arc::new(Account::first_default())];
+        Self { accounts, newest: User::DEFAULT, by_name: Memo::default() }
     }
 }
 
 impl Users {
-    /// Applies a change, and returns the integer to reply in place of `OK`, if there is one.
+    /// Applies a change, and returns the integer to reply in place of `OK`, if there is one. This
+    /// takes time for each user, so apply several changes to one [`UsersDraft`].
     ///
     /// # Errors
-    /// The error reply. The caller must then discard the value.
+    /// The error reply. The users are then unchanged.
     pub fn apply(&mut self, change: UsersChange) -> Result<Option<i64>, String> {
-        match change {
-            UsersChange::Set { name, rules } => self.set(&name, &rules)?,
-            UsersChange::Delete(names) => return self.delete(names).map(Some),
-            UsersChange::Replace(users) => self.replace(&users)?,
-        }
-        let length: usize = self.iter().map(|it| it.line_length() + 1).sum();
-        if self.accounts.len() > USERS_MAX || length > USERS_LENGTH {
-            return Err(format!(
-                "ERR a cluster has at most {USERS_MAX} users, whose ACL LIST has at most \
-                 {USERS_LENGTH} bytes: delete users or rules"
-            ));
-        }
-        Ok(None)
-    }
-
-    fn set(&mut self, name: &str, rules: &[Vec<u8>]) -> Result<(), String> {
-        let place = self.accounts.iter().position(|it| it.name() == name);
-        let account = match place {
-            Some(place) => Account::clone(&self.accounts[place]),
-            None => self.create(name, None)?,
-        };
-        let account = account.with_rules(rules).map_err(|error| error.reply())?;
-        let account = Arc::new(account.succeeding(place.map(|place| &*self.accounts[place])));
-        match place {
-            Some(place) => self.accounts[place] = account,
-            None => self.accounts.push(account),
-        }
-        Ok(())
-    }
-
-    fn delete(&mut self, mut names: Vec<String>) -> Result<i64, String> {
-        if names.iter().any(|name| name == Account::DEFAULT_NAME) {
-            return Err("ERR The 'default' user cannot be removed".to_owned());
-        }
-        names.sort_unstable();
-        let before = self.accounts.len();
-        self.accounts.retain(|it| names.binary_search_by(|name| (**name).cmp(it.name())).is_err());
-        Ok((before - self.accounts.len()) as i64)
-    }
-
-    fn replace(&mut self, users: &[(String, Vec<Vec<u8>>)]) -> Result<(), String> {
-        let old = std::mem::take(&mut self.accounts);
-        let by_name: BTreeMap<&str, &Account> = old.iter().map(|it| (it.name(), &**it)).collect();
-        let mut new = BTreeMap::from([(Account::DEFAULT_NAME, Arc::clone(&old[0]))]);
-        for (name, rules) in users {
-            let before = by_name.get(name.as_str()).copied();
-            let account = self.create(name, before.map(Account::number))?;
-            let account = account.with_rules(rules).map_err(|error| error.reply())?;
-            new.insert(name.as_str(), Arc::new(account.succeeding(before)));
-        }
-        self.accounts = new.into_values().collect();
-        self.accounts.sort_unstable_by_key(|it| it.number());
-        Ok(())
-    }
-
-    /// An account without rights, with this number or a new one.
-    fn create(&mut self, name: &str, number: Option<User>) -> Result<Account, String> {
-        checked_name(name.as_bytes()).map_err(|why| format!("ERR {why}"))?;
-        self.newest.0 += usize::from(number.is_none());
-        Ok(Account::new(number.unwrap_or(self.newest), name))
+        let mut draft = UsersDraft::of(self);
+        let count = draft.apply(change)?;
+        *self = draft.finish();
+        Ok(count)
     }
 
     /// Whether a change would leave the users as they are.
@@ -191,7 +142,8 @@ impl Users {
     /// The user with this name, enabled or not.
     #[must_use]
     pub fn named(&self, name: &[u8]) -> Option<&Account> {
-        self.iter().find(|it| it.name().as_bytes() == name)
+        let positions = self.by_name().candidates(xxh3_64(name));
+        positions.map(|it| &*self.accounts[it as usize]).find(|it| it.name().as_bytes() == name)
     }
 
     /// The highest number that was ever given.
@@ -211,6 +163,14 @@ impl Users {
         accounts.sort_unstable_by_key(|it| it.name());
         accounts
     }
+
+    fn by_name(&self) -> &HashIndex {
+        self.by_name.or_derive(|| name_index(&self.accounts))
+    }
+}
+
+fn name_index(accounts: &[Arc<Account>]) -> HashIndex {
+    HashIndex::of(accounts.iter().map(|it| xxh3_64(it.name().as_bytes())).zip(0..))
 }
 
 fn checked_name(name: &[u8]) -> Result<&str, String> {

@@ -195,6 +195,12 @@ pub const QUOTAS_MAX: usize = 256;
 /// Limit (memory): Bytes of the prefix of a quota. A longer one is refused.
 pub const QUOTA_PREFIX_MAX: usize = 1024;
 
+/// Limit (web): Reserve for the locks, sessions, waits and subscriptions of an app, as a part of
+/// its quota. Beyond it, a full quota refuses new ones with `-OOM`.
+pub const APP_RESERVE_SHARE: u64 = 8;
+/// Limit (web): Cached scripts of an app as a part of its quota, and likewise its kept replies and
+/// the histories of its shared objects. Some of them are dropped.
+pub const APP_CACHE_SHARE: u64 = 8;
 /// Bytes by which a transaction that has begun with room may exceed the memory limit.
 pub const TRANSACTION_EXCESS_BYTES: u64 = 1024 * 1024;
 
@@ -380,6 +386,8 @@ pub const ENDING_KEPT_MS: u64 = 60_000;
 /// The records that remember those ends, and how many each holds: about 8 MB in all.
 pub const ENDING_BUCKETS: u16 = 16_384;
 pub const ENDINGS_PER_BUCKET: usize = 16;
+/// Further such records, for the locks of all apps: about 128 KB.
+pub const APP_ENDING_BUCKETS: u16 = 256;
 
 /// Milliseconds that a lock request must have been on its way to count as late. The log clocks of
 /// two nodes differ by less.
@@ -493,6 +501,14 @@ const _: () = assert!(DATABASES <= u8::MAX as usize);
 
 /// Limit (users): Users of a cluster, including `default`. The change gets `-ERR`.
 pub const USERS_MAX: usize = 10_000;
+
+/// Limit (users): Deleted users whose revocations are kept by name. A new user accepts no
+/// certificate that was issued before the deletions whose names were dropped.
+pub const REVOCATIONS_KEPT: usize = 20_000;
+
+/// Revocations above which their record is pruned. Each user may have one besides those kept, and
+/// the remainder makes pruning rare.
+pub const REVOCATIONS_MAX: usize = REVOCATIONS_KEPT + USERS_MAX + 1000;
 
 /// Limit (users): Bytes of a users file, and of all lines of `ACL LIST`. The change gets `-ERR`.
 /// Each change stores all users again.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use warlock_data::access::{
-    ACCESS, Access, Account, Act, CertificateField, Change, Declarations, PassChange,
-    PlacementChange, Term, TokenChange,
+    ACCESS, Access, Account, Act, CertificateField, Change, Declarations, HostKeeper, PassChange,
+    PlacementChange, REVOCATIONS, REVOKED, Term, TokenChange, UsersChange, UsersDraft,
 };
-use warlock_data::base::version::Feature;
+use warlock_data::base::version::{Feature, Version};
 use warlock_keyspace::features::settings::{self, Exists, get, put};
 use warlock_keyspace::features::{audit, declarations, etcd, passes, placement, quotas};
 use warlock_keyspace::keyspace::Keyspace;
@@ -19,6 +19,11 @@ use crate::commands::table::authorize_name;
 #[derive(Default)]
 struct Draft {
     access: Access,
+    /// The users, from the first change of them on.
+    users: Option<UsersDraft>,
+    hosts: HostKeeper,
+    /// The names whose certificates it revokes without a deletion, each with its time.
+    revoked: Vec<(String, u64)>,
     settings: Option<Settings>,
     placed: Vec<PlacementChange>,
     declarations: Option<Declarations>,
@@ -33,21 +38,34 @@ pub(super) fn apply(
     exists: Exists<'_>,
     reply: &mut ReplyWriter<'_>,
 ) {
-    match try_apply(keyspace, encoded, exists) {
+    let Some(act) = Act::decode(encoded) else { return reply.error(DAMAGED) };
+    let is_of_node = act.command.is_none();
+    match try_apply(keyspace, act, exists) {
         Ok(Some(count)) => reply.integer(count),
         Ok(None) => reply.simple("OK"),
-        Err(text) => reply.error(&text),
+        Err(text) => {
+            if is_of_node {
+                keyspace.shared.security.refused_acts.note(encoded, &text);
+            }
+            reply.error(&text);
+        }
     }
 }
 
 /// Puts the stored value into force.
 pub(super) fn load(keyspace: &mut Keyspace) {
     let stored = get(keyspace, ACCESS);
-    let access = match stored.is_empty() {
+    let mut access = match stored.is_empty() {
         true => Access::default(),
         // To fall back on the default would let everybody in.
         false => wincode::deserialize_exact(&stored).expect("A1: the stored users can be read"),
     };
+    let stored = get(keyspace, REVOCATIONS);
+    if !stored.is_empty() {
+        let revocations = wincode::deserialize_exact(&stored);
+        access.revocations =
+            Arc::new(revocations.expect("A13: the stored revocations can be read"));
+    }
     publish(keyspace, access);
     audit::load(keyspace);
     placement::load(keyspace);
@@ -55,12 +73,26 @@ pub(super) fn load(keyspace: &mut Keyspace) {
     passes::load(keyspace);
 }
 
-fn try_apply(
-    keyspace: &mut Keyspace,
-    encoded: &[u8],
-    exists: Exists<'_>,
-) -> Result<Option<i64>, String> {
-    let Act { command, user, address, text, changes } = Act::decode(encoded).ok_or(DAMAGED)?;
+/// Moves the revocations out of the rules of their user, when the feature version has risen from
+/// `before`. The user goes, unless an operator has turned it on.
+pub(super) fn upgrade(keyspace: &mut Keyspace, before: Version) {
+    let earlier = Arc::clone(&keyspace.state.access);
+    if before.has(Feature::RevocationRecord) || !keyspace.shared.has(Feature::RevocationRecord) {
+        return;
+    }
+    let Some(account) = earlier.users.named(REVOKED.as_bytes()) else { return };
+    let (mut access, users) = (Access::clone(&earlier), &earlier.users);
+    let revocations = earlier.revocations.after((users, users), &users.revocations_in_rules(), 0);
+    access.revocations = Arc::new(revocations.unwrap_or_default());
+    if !account.is_enabled() {
+        let deletion = UsersChange::Delete(vec![REVOKED.to_owned()]);
+        access.users.apply(deletion).expect("only the deletion of default is refused");
+    }
+    store(keyspace, access).expect("no more users than before are stored");
+}
+
+fn try_apply(keyspace: &mut Keyspace, act: Act, exists: Exists<'_>) -> Result<Option<i64>, String> {
+    let Act { command, user, address, text, changes } = act;
     let before = Arc::clone(&keyspace.state.access);
     let mut user = user.as_str();
     if let Some(command) = &command {
@@ -100,8 +132,8 @@ fn try_apply(
     for change in changes {
         draft.add(change, keyspace, exists)?;
     }
-    draft.revoke_deleted(&before, keyspace)?;
-    let Draft { access, settings, placed, declarations, count } = draft;
+    draft.finish_users(&before, keyspace)?;
+    let Draft { access, settings, placed, declarations, count, .. } = draft;
     let has_changed = access != *before;
     if has_changed {
         if has_admin(&before) && !has_admin(&access) {
@@ -158,6 +190,10 @@ fn change_pass(keyspace: &mut Keyspace, change: PassChange) -> Result<Option<i64
 fn store(keyspace: &mut Keyspace, mut access: Access) -> Result<(), String> {
     access.version += 1;
     put(keyspace, ACCESS, &wincode::serialize(&access).map_err(|_| TOO_LARGE)?);
+    if access.revocations != keyspace.state.access.revocations {
+        let stored = wincode::serialize(&*access.revocations).expect("revocations are pruned");
+        put(keyspace, REVOCATIONS, &stored);
+    }
     publish(keyspace, access);
     Ok(())
 }
@@ -171,14 +207,7 @@ impl Draft {
     ) -> Result<(), String> {
         let access = &mut self.access;
         match change {
-            Change::Users(mut change) if keyspace.shared.has(Feature::Apps) => {
-                access.users.keep_revocations(&mut change);
-                self.count = access.users.apply_keeping_hosts(change)?;
-            }
-            Change::Users(change) if change.names_category("etcd") => {
-                return Err(NO_ETCD.to_owned());
-            }
-            Change::Users(change) => self.count = access.users.apply(change)?,
+            Change::Users(change) => self.change_users(change, keyspace)?,
             Change::Policy { name, value } => {
                 access.policy.set(&name, value.as_bytes()).map_err(|why| format!("ERR {why}"))?;
             }
@@ -209,22 +238,46 @@ impl Draft {
         Ok(())
     }
 
+    fn change_users(&mut self, mut change: UsersChange, keyspace: &Keyspace) -> Result<(), String> {
+        let users = self.users.get_or_insert_with(|| UsersDraft::of(&keyspace.state.access.users));
+        self.count = if keyspace.shared.has(Feature::RevocationRecord) {
+            let rest = change.take_revocations(&mut self.revoked)?;
+            rest.map_or(Ok(None), |change| self.hosts.apply(users, change))?
+        } else if keyspace.shared.has(Feature::Apps) {
+            users.keep_revocations(&mut change);
+            self.hosts.apply(users, change)?
+        } else if change.names_category("etcd") {
+            return Err(NO_ETCD.to_owned());
+        } else {
+            users.apply(change)?
+        };
+        Ok(())
+    }
+
     fn declarations(&mut self, keyspace: &Keyspace) -> Result<&mut Declarations, &'static str> {
         let in_force = || Declarations::clone(&keyspace.shared.security.declarations());
         let exist = keyspace.shared.has(Feature::Declarations);
         exist.then(|| self.declarations.get_or_insert_with(in_force)).ok_or(DAMAGED)
     }
 
-    /// Keeps the certificates of a deleted user from logging in a later one with its name (A13).
-    fn revoke_deleted(&mut self, before: &Access, keyspace: &Keyspace) -> Result<(), String> {
+    /// Ends the changes of users, and keeps the certificates of a deleted one from logging in a
+    /// later one with its name (A13).
+    fn finish_users(&mut self, before: &Access, keyspace: &Keyspace) -> Result<(), String> {
+        let Some(draft) = self.users.take() else { return Ok(()) };
+        let Access { users, revocations, .. } = &mut self.access;
+        *users = draft.finish();
+        let date_s = keyspace.state.clock.date_us() / 1_000_000;
         let has_certificates = before.trust.authority.is_some()
             || before.policy.certificate_user != CertificateField::Off;
-        if has_certificates && keyspace.shared.has(Feature::RevokingDeletions) {
-            let (users, date_s) =
-                (&mut self.access.users, keyspace.state.clock.date_us() / 1_000_000);
-            if let Some(revocation) = users.revocation_of_deleted(&before.users, date_s) {
-                users.apply(revocation)?;
+        if keyspace.shared.has(Feature::RevocationRecord) {
+            if let Some(next) = revocations.after((&before.users, users), &self.revoked, date_s) {
+                *revocations = Arc::new(next);
             }
+        } else if has_certificates
+            && keyspace.shared.has(Feature::RevokingDeletions)
+            && let Some(revocation) = users.revocation_of_deleted(&before.users, date_s)
+        {
+            users.apply(revocation)?;
         }
         Ok(())
     }

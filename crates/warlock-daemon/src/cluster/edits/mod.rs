@@ -6,6 +6,7 @@
 
 mod declared;
 mod plan;
+mod proposal;
 mod record;
 
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -21,6 +22,7 @@ use warlock_wal::AnchoredPath;
 
 pub(super) use self::declared::{Declared, presets, protection};
 use self::plan::{Cluster, Plan};
+use self::proposal::{Basis, Proposal};
 pub(super) use self::record::Record;
 
 /// The keys whose edits a reload applies.
@@ -86,16 +88,18 @@ pub(crate) struct EditKeeper {
     task: Task,
     /// Until then a refusal stops the node.
     has_settled: bool,
+    /// When it has last proposed a change of the ports.
     proposed: Option<Instant>,
 }
 
 enum Task {
     /// Reads the settings.
     Read,
-    /// Applies what they declare.
-    Apply(Declared),
-    /// Records the users of an `ACL LOAD` that began at this time, once it is applied.
-    Adopt(Declared, Instant),
+    /// Waits for the act that applies what they declare.
+    Apply(Declared, Box<Proposal>),
+    /// Records the users of an `ACL LOAD` that began at this time, once it is applied. It has seen
+    /// so many edits.
+    Adopt(Declared, Instant, Option<u64>),
     /// Follows the edits of other nodes, of which it has seen so many.
     Watch(Option<u64>),
     /// The node stops.
@@ -138,7 +142,7 @@ impl EditKeeper {
 
     /// Waits for news, for the `period` at most. Shorter if the node is closed or has proposed.
     pub(crate) fn pause(&mut self, period: Duration, is_closed: bool) {
-        let is_waiting = is_closed || matches!(self.task, Task::Apply(_) | Task::Adopt(..));
+        let is_waiting = is_closed || matches!(self.task, Task::Apply(..) | Task::Adopt(..));
         match self.inbox.rx.recv_timeout(if is_waiting { SHORT_PAUSE } else { period }) {
             _ if matches!(self.task, Task::Refused) => {}
             Ok(News::Reloaded(new)) => {
@@ -151,7 +155,7 @@ impl EditKeeper {
                 _ = self.adopt(&users, &Declarations::default(), |_| true);
             }
             Ok(News::Users(users, false)) if self.has_settled => {
-                self.task = Task::Adopt(users, Instant::now());
+                self.task = Task::Adopt(users, Instant::now(), None);
             }
             Ok(News::Users(..)) | Err(_) => {}
         }
@@ -165,13 +169,17 @@ impl EditKeeper {
         let known = shared.store.security().declarations();
         let next = match std::mem::replace(&mut self.task, Task::Refused) {
             Task::Read => Declared::read(&self.settings, Some(&shared.store))
-                .and_then(|declared| self.apply(declared, shared)),
-            Task::Apply(declared) => self.apply(declared, shared),
-            Task::Adopt(users, began) => {
-                let is_over = self.adopt(&users, &known, |it| known.has(it));
+                .and_then(|declared| self.apply(declared, None, shared)),
+            Task::Apply(declared, mut proposal) => match proposal.has_news(&shared.store) {
+                true => self.apply(declared, Some(*proposal), shared),
+                false => Ok(Task::Apply(declared, proposal)),
+            },
+            Task::Adopt(users, began, seen) => {
+                let is_over =
+                    seen != Some(known.count) && self.adopt(&users, &known, |it| known.has(it));
                 Ok(match is_over || began.elapsed() > LOAD_PATIENCE {
                     true => Task::Watch(None),
-                    false => Task::Adopt(users, began),
+                    false => Task::Adopt(users, began, Some(known.count)),
                 })
             }
             Task::Watch(seen) => {
@@ -193,13 +201,23 @@ impl EditKeeper {
     }
 
     /// Proposes the edits that the cluster lacks, or records that it has them all.
-    fn apply(&mut self, declared: Declared, shared: &Shared) -> Result<Task, String> {
-        let record = Record::load(&self.directory);
+    fn apply(
+        &mut self,
+        declared: Declared,
+        earlier: Option<Proposal>,
+        shared: &Shared,
+    ) -> Result<Task, String> {
+        let (record, basis) = (Record::load(&self.directory), Basis::of(&shared.store));
         match plan::plan(&declared, &record, &self.founded, &Cluster::of(shared)) {
             Plan::Propose(names, changes) => {
-                let text = format!("{} has edited {}", self.settings.node_id, names.join(", "));
-                self.propose(Act::of_node(text, changes), shared);
-                Ok(Task::Apply(declared))
+                let names = names.join(", ");
+                let text = format!("{} has edited {names}", self.settings.node_id);
+                match Proposal::pursue(earlier, (Act::of_node(text, changes), basis), shared) {
+                    Ok(proposal) => Ok(Task::Apply(declared, Box::new(proposal))),
+                    Err(why) => Err(format!(
+                        "the cluster has refused the edit of {names}, so correct or undo it: {why}"
+                    )),
+                }
             }
             Plan::Settled(new, kept) => {
                 self.store(&new, &record);

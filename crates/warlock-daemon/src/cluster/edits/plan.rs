@@ -10,7 +10,9 @@ use std::sync::Arc;
 use warlock_node::Shared;
 use warlock_node::access::openness::{Exposure, Openness};
 use warlock_store::Settings;
-use warlock_store::access::{Access, Account, Change, Declarations, Edit};
+use warlock_store::access::{
+    Access, Account, Act, Change, Declarations, Edit, UsersChange, UsersDraft,
+};
 use warlock_store::entry::User;
 
 use super::declared::{ABSENT, Declared, PASSWORD, PROTECTED, USER, digest, protection};
@@ -95,14 +97,15 @@ impl Cluster {
     /// The users and the policy after the changes. The log would refuse the same.
     fn after(&self, changes: &[Change]) -> Result<Access, String> {
         let mut access = Access::clone(&self.access);
+        let mut users = UsersDraft::of(&self.access.users);
         for change in changes {
             if let Change::Users(change) = change {
-                access.users.apply(change.clone())?;
+                users.apply(change.clone())?;
             } else if let Change::Policy { name, value } = change {
                 access.policy.set(name, value.as_bytes())?;
             }
         }
-        Ok(access)
+        Ok(Access { users: users.finish(), ..access })
     }
 }
 
@@ -172,17 +175,19 @@ pub(super) fn plan(
     }
     let known = matches!(record, Record::Known(..)).then_some(&cluster.declarations);
     let lacking = |name: &str| declared.change(name, old_password).filter(|it| !cluster.has(it));
-    let (mut names, mut changes) = (Vec::new(), Vec::new());
+    let (mut names, mut marks, mut changes) = (Vec::new(), Vec::new(), Vec::new());
     for name in edited {
         let mark = known.map(|all| record.edit(name, declared, all));
         if known.zip(mark).is_some_and(|(all, mark)| all.has(mark)) {
             kept.insert(name);
             continue;
         }
-        let own = Vec::from_iter(mark.map(Change::Edited).into_iter().chain(lacking(name)));
-        names.extend((!own.is_empty()).then(|| name.to_owned()));
-        own.into_iter().for_each(|change| add(&mut changes, change));
+        let change = lacking(name);
+        names.extend((mark.is_some() || change.is_some()).then(|| name.to_owned()));
+        marks.extend(mark);
+        changes.extend(change);
     }
+    let changes = of_one_act(marks, changes);
     if changes.is_empty() {
         let kept = kept.into_iter().filter(|name| lacking(name).is_some()).take(NAMES_SHOWN);
         return Plan::Settled(next, kept.map(str::to_owned).collect());
@@ -194,12 +199,24 @@ pub(super) fn plan(
     }
 }
 
-/// An act can have only one change of the cluster settings.
-fn add(changes: &mut Vec<Change>, change: Change) {
-    match (changes.iter_mut().find(|it| matches!(it, Change::Settings(_))), change) {
-        (Some(Change::Settings(earlier)), Change::Settings(more)) => earlier.extend(more),
-        (_, change) => changes.push(change),
+/// Arranges the changes as one act. The marks come first, so that the log refuses a repetition at
+/// once. Those that do not fit follow in the next act. Then come the deletions, which make room for
+/// new users. An act can have only one change of the cluster settings.
+fn of_one_act(marks: Vec<Edit>, changes: Vec<Change>) -> Vec<Change> {
+    let (mut deleted, mut settings, mut others) = (Vec::new(), Vec::new(), Vec::new());
+    for change in changes {
+        if let Change::Users(UsersChange::Delete(names)) = change {
+            deleted.extend(names);
+        } else if let Change::Settings(encoded) = change {
+            settings.extend(encoded);
+        } else {
+            others.push(change);
+        }
     }
+    others.extend((!settings.is_empty()).then_some(Change::Settings(settings)));
+    let deletion = (!deleted.is_empty()).then_some(Change::Users(UsersChange::Delete(deleted)));
+    let marks = marks.into_iter().take(Act::CHANGES_MAX - 1 - others.len());
+    marks.map(Change::Edited).chain(deletion).chain(others).collect()
 }
 
 /// Tells the operator of an open cluster how to choose.

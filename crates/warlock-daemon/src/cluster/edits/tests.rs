@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use warlock_node::access::openness::{Exposure, Port};
 use warlock_settings::Layers;
-use warlock_store::access::{Change, UsersChange};
+use warlock_store::access::{Act, Change, UsersChange, UsersDraft};
 
 use super::plan::{Cluster, Plan, closure, plan};
 use super::{Declared, Record, protection};
@@ -109,6 +109,36 @@ fn only_the_edited_lines_of_a_users_file_are_applied() {
     assert_eq!(verdicts, [false, false, true, true, true, true]);
     start(&declare(&[OFF]), &mut record, &mut cluster).unwrap();
     assert!(accepts(&cluster, "d", "d"), "without a file, nobody is removed from it");
+}
+
+#[test]
+fn a_full_users_file_can_be_replaced_by_another() {
+    let file =
+        |prefix| users(&String::from_iter((0..9900).map(|it| format!("user {prefix}{it}\n"))));
+    let (mut cluster, mut record) = (cluster(), Record::of(&declare(&[OFF]), 0));
+    for (declared, expected_acts) in [(file("old"), 1), (file("new"), 2)] {
+        let mut acts = 0;
+        while let Plan::Propose(_, changes) =
+            plan(&declared, &record, &Declared::default(), &cluster)
+        {
+            let act = Act::decode(&Act::of_node("", changes).encode()).unwrap();
+            let mut draft = UsersDraft::of(&cluster.access.users);
+            for change in act.changes {
+                if let Change::Users(change) = change {
+                    assert_eq!(acts, 0, "the users change in one step");
+                    draft.apply(change).unwrap();
+                } else {
+                    apply(&mut cluster, change);
+                }
+            }
+            Arc::make_mut(&mut cluster.access).users = draft.finish();
+            acts += 1;
+        }
+        assert_eq!(acts, expected_acts);
+        record = Record::of(&declared, 9901);
+    }
+    let users = &cluster.access.users;
+    assert!(users.named(b"new9899").is_some() && users.iter().count() == 9902);
 }
 
 #[test]

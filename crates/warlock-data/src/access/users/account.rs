@@ -4,9 +4,9 @@ use subtle::{Choice, ConstantTimeEq as _};
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::globs::Rights;
-use super::memo::Memo;
 use super::rules::{self, Fault, Hash, Rule, RuleError};
 use super::selector::Selector;
+use crate::access::memo::Memo;
 use crate::base::limits::{
     USER_COMMAND_RULES, USER_LENGTH, USER_PASSWORDS, USER_PATTERNS, USER_SELECTORS,
 };
@@ -127,6 +127,8 @@ impl Account {
     /// Its name.
     #[must_use]
     pub fn name(&self) -> &str {
+        #[cfg(test)]
+        crate::access::growth::note_read();
         &self.name
     }
 
@@ -257,6 +259,8 @@ impl Account {
     }
 
     pub(super) fn line_length(&self) -> usize {
+        #[cfg(test)]
+        crate::access::growth::note_read();
         *self.line_length.or_derive(|| self.line().len())
     }
 }

@@ -2,7 +2,7 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::memo::Memo;
+use crate::access::memo::Memo;
 use crate::base::pattern::Pattern;
 
 /// What a pattern grants, or what a command needs.

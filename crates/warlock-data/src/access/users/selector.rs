@@ -3,8 +3,8 @@
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::globs::{Globs, Rights};
-use super::memo::Memo;
 use super::rules::{Fault, Permission};
+use crate::access::memo::Memo;
 use crate::base::limits::DATABASES;
 
 /// A user's own permissions, or further ones in parentheses.

@@ -1,6 +1,7 @@
 use super::*;
 use crate::base::limits::{
     USER_COMMAND_RULES, USER_LENGTH, USER_PASSWORDS, USER_PATTERNS, USER_SELECTORS, USER_WORDS,
+    USERS_LENGTH, USERS_MAX,
 };
 
 /// The SHA-256 of `secret`.

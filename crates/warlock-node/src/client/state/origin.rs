@@ -66,7 +66,7 @@ impl CertificateNames {
             CertificateField::CommonName => self.common_name.as_slice(),
             CertificateField::Uri => self.uris.as_slice(),
         };
-        let valid = names.iter().filter(|name| !access.users.is_revoked(name, self.issued));
+        let valid = names.iter().filter(|name| self.issued >= access.revoked_before(name));
         valid.filter_map(|name| access.users.named(name.as_bytes())).find(|it| it.is_enabled())
     }
 }

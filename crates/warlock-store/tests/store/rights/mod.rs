@@ -1,6 +1,7 @@
 //! What the log does with the entries of a user who lacks a right, or loses one (A2 to A5).
 
 mod acts;
+mod revocations;
 
 use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::access::{Change, UsersChange};

@@ -50,8 +50,7 @@ fn issue(call: &mut Call<'_>, authority: &Authority, user: &[u8], seconds: u64) 
     if !origin.is_tls && !origin.is_local {
         return Err("ERR the private key would cross the network in clear: connect with TLS".into());
     }
-    let [earliest, lifetime] =
-        [access.users.revoked_before(&name), seconds].map(Duration::from_secs);
+    let [earliest, lifetime] = [access.revoked_before(&name), seconds].map(Duration::from_secs);
     let issued = call.node.shared.secrets()?.issue(authority, &name, earliest, lifetime);
     let (certificate, key) = issued.map_err(|why| format!("ERR {why}"))?;
     call.reply.bulk([certificate, key].concat().as_bytes());

@@ -1,6 +1,6 @@
 //! A value that is derived from stored fields when it is first needed.
 //!
-//! The applier and the readers share one account, and each of them would derive the same value. So
+//! The applier and the readers share one owner, and each of them would derive the same value. So
 //! it does not matter which thread comes first.
 
 use std::sync::OnceLock;
@@ -13,6 +13,11 @@ impl<T> Memo<T> {
     #[inline]
     pub(super) fn or_derive(&self, derive: impl FnOnce() -> T) -> &T {
         self.0.get_or_init(derive)
+    }
+
+    /// The value, if it was derived, for an owner that keeps it up to date while it changes.
+    pub(super) fn derived_mut(&mut self) -> Option<&mut T> {
+        self.0.get_mut()
     }
 }
 
