@@ -14,7 +14,7 @@ readonly QUICK=(
     clients::blocking::the_clients_of_a_dead_master
     clients::expiry::a_key_expires_on_every_node
     clients::libraries::redis_cli_
-    clients::locking::{a_waiting_program,session_leaves,waiter_is_granted}
+    clients::locking::{a_waiting_program,waiter_is_granted}
     clients::slow_readers::every_command_has
     faults::{crash::,catch_up::snapshots_keep_the_log_small,partition::a_master_cut_off}
     gateway::server::foreign_pages
