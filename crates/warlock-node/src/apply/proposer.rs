@@ -10,7 +10,7 @@ use crate::api::roles::ToReplica;
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::distance::Distance;
 use crate::apply::held_back::HeldBack;
-use crate::limits::LOADED_BYTES;
+use crate::limits::{LOADED_BYTES, LONG_COMMAND};
 use crate::status::Status;
 
 /// The commands of this node that have not been applied or refused yet.
@@ -25,6 +25,8 @@ pub(crate) struct Proposer {
     pending: VecDeque<(u64, usize, Chunk)>,
     pending_bytes: usize,
     next_ticket: u64,
+    /// The ticket of the last long act of the node itself.
+    long_act: Option<u64>,
 }
 
 impl Proposer {
@@ -38,6 +40,7 @@ impl Proposer {
             pending,
             pending_bytes: 0,
             next_ticket: 1,
+            long_act: None,
         }
     }
 
@@ -86,6 +89,14 @@ impl Proposer {
         ToReplica::Submit { ticket, commands: commands.into(), deadline }
     }
 
+    /// Submits an administrative act of the node itself, ahead of the queue.
+    pub(crate) fn submit_act(&mut self, now: Instant, chunk: Chunk) -> ToReplica {
+        if chunk.entries.len() >= LONG_COMMAND {
+            self.long_act = Some(self.next_ticket);
+        }
+        self.submit(chunk, now.after(self.timeout))
+    }
+
     /// Closes a decided or failed submission, and returns its callers. Panics if out of order (P5).
     pub(crate) fn resolve(&mut self, ticket: u64) -> Chunk {
         let (front, bytes, chunk) = self.pending.pop_front().expect("every ticket has a chunk");
@@ -97,6 +108,12 @@ impl Proposer {
     /// Whether nothing of this node is on its way to the log.
     pub(crate) fn is_idle(&self) -> bool {
         self.pending.is_empty()
+    }
+
+    /// Whether a long act is on its way. The node repeats an act until it sees the effect, so the
+    /// copies of a large users file would otherwise fill the replica.
+    pub(crate) fn has_long_act(&self) -> bool {
+        self.pending.front().zip(self.long_act).is_some_and(|((oldest, ..), act)| *oldest <= act)
     }
 
     /// Whether this node has so much on its way to the log that it may fill a link.
@@ -132,5 +149,18 @@ mod tests {
         assert_eq!(submit(&mut proposer), 3);
         (1..=3).for_each(|ticket| drop(proposer.resolve(ticket)));
         assert_eq!(submit(&mut proposer), 2);
+    }
+
+    #[test]
+    fn only_a_long_act_holds_back_further_ones_until_it_is_resolved() {
+        let (mut proposer, now) = (Proposer::new(Span::from_millis(3000)), Instant::from_nanos(0));
+        for (length, holds_back) in [(LONG_COMMAND - 1, false), (LONG_COMMAND, true), (1, true)] {
+            proposer.submit_act(now, Chunk { entries: vec![0; length], ..Chunk::default() });
+            assert_eq!(proposer.has_long_act(), holds_back);
+        }
+        for (ticket, holds_back) in [(1, true), (2, false)] {
+            proposer.resolve(ticket);
+            assert_eq!(proposer.has_long_act(), holds_back);
+        }
     }
 }

@@ -149,10 +149,14 @@ impl Proposing {
         overview: &Overview,
         out: &mut Vec<Effect>,
     ) {
+        if self.proposer.has_long_act() {
+            return;
+        }
         let acts = std::mem::take(&mut *self.shared.acts.lock());
         if !self.shared.is_below_floor() && overview.master().is_some() {
             for act in acts {
-                self.submit(now, Chunk::of(Directive::Admin(&act.encode())), out);
+                let chunk = Chunk::of(Directive::Admin(&act.encode()));
+                out.push(Effect::Replica(self.proposer.submit_act(now, chunk)));
             }
         }
     }
