@@ -1,15 +1,16 @@
 //! The memory that all large requests, replies and messages of a gateway share (G5).
 //!
 //! Memory is reserved before it is allocated. Small amounts are not counted, so no number of large
-//! transfers keeps out the renewal of a lock.
+//! transfers keeps out the renewal of a lock. The budgets of a node and its Redis clients have one
+//! limit, which [`ClientMemory`] keeps.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::{fmt, io};
+use std::sync::{Arc, OnceLock, Weak};
+use std::{fmt, io, ptr};
 
 use serde::Serialize;
 
-use crate::limits::{LARGE_READ_BYTES, REPLY_BYTES_MAX, UNCOUNTED_BYTES};
+use crate::limits::{GUARANTEED_SHARE, LARGE_READ_BYTES, REPLY_BYTES_MAX, UNCOUNTED_BYTES};
 
 /// A number of bytes, and how many of them are reserved.
 pub struct Budget {
@@ -19,6 +20,17 @@ pub struct Budget {
     reserved: AtomicUsize,
     /// Closes a connection that holds memory and makes no progress. Returns whether there was one.
     reclaim: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    /// The others with which it shares the limit.
+    node: OnceLock<Weak<ClientMemory>>,
+}
+
+/// What the clients of a node hold of `client.memory_max`, in bytes.
+#[derive(Debug, Default)]
+pub struct ClientMemory {
+    /// The connections of Redis clients. The links of the APIs only pass on what a budget counts.
+    of_workers: AtomicUsize,
+    /// One for the gateway, and two for the etcd API.
+    budgets: [OnceLock<Arc<Budget>>; 3],
 }
 
 /// Bytes of a [`Budget`], until it is dropped.
@@ -52,6 +64,41 @@ struct Draft {
     length: usize,
 }
 
+impl ClientMemory {
+    /// Has a budget share the limit from now on.
+    ///
+    /// # Panics
+    /// If the node has all its budgets already.
+    pub fn add(self: &Arc<Self>, budget: &Arc<Budget>) {
+        budget.node.get_or_init(|| Arc::downgrade(self));
+        let is_added = self.budgets.iter().any(|it| it.set(Arc::clone(budget)).is_ok());
+        assert!(is_added, "G5: a node has at most {} budgets", self.budgets.len());
+    }
+
+    /// Records that the Redis clients of a worker hold `now` bytes instead of `before`.
+    pub fn note_worker(&self, before: usize, now: usize) {
+        // The addition wraps around if it shrinks.
+        self.of_workers.fetch_add(now.wrapping_sub(before), Ordering::Relaxed);
+    }
+
+    /// Closes a connection of an API that holds memory and makes no progress. Returns whether there
+    /// was one.
+    #[must_use]
+    pub fn reclaim(&self) -> bool {
+        self.budgets().any(Budget::reclaim_own)
+    }
+
+    /// The bytes that all budgets have reserved.
+    #[must_use]
+    pub fn of_apis(&self) -> usize {
+        self.budgets().map(Budget::reserved).sum()
+    }
+
+    fn budgets(&self) -> impl Iterator<Item = &Budget> {
+        self.budgets.iter().map_while(|it| it.get().map(Arc::as_ref))
+    }
+}
+
 impl Budget {
     /// A budget of `limit` bytes.
     #[must_use]
@@ -62,13 +109,20 @@ impl Budget {
     /// The same, with another limit on the replies to one request.
     #[must_use]
     pub fn for_replies(limit: usize, reply_max: usize) -> Arc<Self> {
-        Arc::new(Self { limit, reply_max, reserved: AtomicUsize::new(0), reclaim: OnceLock::new() })
+        let (reserved, reclaim, node) = Default::default();
+        Arc::new(Self { limit, reply_max, reserved, reclaim, node })
     }
 
     /// Its size in bytes.
     #[must_use]
     pub const fn limit(&self) -> usize {
         self.limit
+    }
+
+    /// What the other clients of the node leave of its size, in bytes.
+    #[must_use]
+    pub fn available(&self) -> usize {
+        self.left_of(self.limit)
     }
 
     /// The bytes that are reserved now.
@@ -114,6 +168,22 @@ impl Budget {
         write_json(&mut json, value);
         Ok(json)
     }
+
+    /// What the other clients of the node leave of `limit`. They cannot take all of it.
+    fn left_of(&self, limit: usize) -> usize {
+        let Some(node) = self.node.get().and_then(Weak::upgrade) else { return limit };
+        let others = node.budgets().filter(|it| !ptr::eq(*it, self)).map(Self::reserved);
+        let taken = others.sum::<usize>() + node.of_workers.load(Ordering::Relaxed);
+        limit.saturating_sub(taken).max(self.limit / GUARANTEED_SHARE)
+    }
+
+    fn reclaim_own(&self) -> bool {
+        self.reclaim.get().is_some_and(|reclaim| reclaim())
+    }
+
+    fn reclaim_any(&self) -> bool {
+        self.reclaim_own() || self.node.get().and_then(Weak::upgrade).is_some_and(|it| it.reclaim())
+    }
 }
 
 impl Reservation {
@@ -131,16 +201,16 @@ impl Reservation {
         if bytes <= self.bytes.max(UNCOUNTED_BYTES) {
             return Ok(());
         }
-        let Budget { limit, reserved, reclaim, .. } = &*self.budget;
+        let budget @ Budget { limit, reserved, .. } = &*self.budget;
         let is_large_read = purpose == Purpose::Read && bytes > LARGE_READ_BYTES;
         let limit = if is_large_read { limit - limit / 4 } else { *limit };
         if bytes > limit {
             return Err(Shortage::Permanent(limit));
         }
         let more = bytes - self.bytes;
-        let grown = |all: usize| Some(all + more).filter(|it| *it <= limit);
+        let grown = |all: usize| Some(all + more).filter(|it| *it <= budget.left_of(limit));
         while reserved.try_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
-            if !reclaim.get().is_some_and(|reclaim| reclaim()) {
+            if !budget.reclaim_any() {
                 return Err(Shortage::Temporary(limit));
             }
         }
@@ -222,6 +292,22 @@ mod tests {
         budget.reclaim_by(move || held.lock().pop().is_some());
         drop(budget.reserve(2 * MIB, Purpose::Other).unwrap());
         assert_eq!(budget.reserved(), 2 * MIB);
+    }
+
+    #[test]
+    fn the_apis_and_the_redis_clients_of_a_node_have_one_limit() {
+        let node = Arc::new(ClientMemory::default());
+        let [http, etcd] = [(); 2].map(|()| Budget::new(16 * MIB));
+        [&http, &etcd].into_iter().for_each(|it| node.add(it));
+        let fits = |bytes| etcd.reserve(bytes, Purpose::Other).is_ok();
+        let held = Mutex::new(http.reserve(6 * MIB, Purpose::Other).ok());
+        node.note_worker(0, 4 * MIB);
+        assert!(fits(6 * MIB) && !fits(6 * MIB + 1) && node.of_apis() == 6 * MIB);
+        node.note_worker(4 * MIB, 16 * MIB);
+        assert!(fits(2 * MIB) && !fits(2 * MIB + 1), "an eighth is guaranteed");
+        node.note_worker(16 * MIB, 0);
+        http.reclaim_by(move || held.lock().take().is_some());
+        assert!(fits(16 * MIB), "a stalled client of another API gives way");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use hyper::{HeaderMap, Response};
+use warlock_bridge::budget::Budget;
 use warlock_bridge::link::{Node, Peer};
 use warlock_bridge::places::Places;
 use warlock_etcd_messages::{Member, ResponseHeader};
@@ -12,6 +13,9 @@ use warlock_etcd_messages::{Member, ResponseHeader};
 pub trait Host: Node + Cluster {
     /// Has the node report on tables that the users of the API share.
     fn show(&self, tables: Vec<Arc<Places>>);
+
+    /// Has a budget of the API share its limit with the other clients of the node.
+    fn share_memory(&self, budget: &Arc<Budget>);
 }
 
 /// A node's view of its cluster.

@@ -60,7 +60,11 @@ struct Use {
 impl Seats {
     pub(crate) fn new(connections_max: usize, bytes_max: usize) -> Self {
         let (connections, budget) = (Connections::new(connections_max), Budget::new(bytes_max));
-        Self(Arc::new(Mutex::new(Table { connections_max, connections, calls: 0, budget })))
+        let table = Table { connections_max, connections, calls: 0, budget: Arc::clone(&budget) };
+        let table = Arc::new(Mutex::new(table));
+        let weak = Arc::downgrade(&table);
+        budget.reclaim_by(move || weak.upgrade().is_some_and(|it| it.lock().close_stalled()));
+        Self(table)
     }
 
     /// Starts the task of a new connection. Returns whether there is a place for it.
@@ -96,6 +100,10 @@ impl Seats {
 
     pub(crate) fn users(&self) -> Arc<Places> {
         Arc::clone(self.0.lock().connections.users())
+    }
+
+    pub(crate) fn budget(&self) -> Arc<Budget> {
+        Arc::clone(&self.0.lock().budget)
     }
 
     pub(crate) fn calls(&self) -> usize {
@@ -214,20 +222,28 @@ impl Table {
     /// Returns whether a connection may hold `more` bytes.
     fn make_room(&mut self, number: u64, more: usize) -> bool {
         while let Some(own) = self.connections.state_mut(number).map(|it| it.memory.bytes()) {
-            let (held, limit) = (self.budget.reserved(), self.budget.limit());
+            let (held, limit) = (self.budget.reserved(), self.budget.available());
             let left = limit.saturating_sub(held - own);
             if own + more <= if own == 0 { left } else { left / 2 } {
                 return true;
             }
-            let now = Instant::now();
-            let holders = self.uses().filter(|(_, it)| it.memory.bytes() > 0);
-            let stalled = holders.filter(|(_, it)| now - it.progressed >= STALL_TIME_MAX);
-            match stalled.max_by_key(|(_, it)| it.memory.bytes()) {
-                Some((largest, _)) if held + more > limit / 2 => self.close(largest),
-                Some(_) | None => break,
+            if held + more <= limit / 2 || !self.close_stalled() {
+                break;
             }
         }
         false
+    }
+
+    /// Closes the stalled connection that holds most memory. Returns whether there was one.
+    fn close_stalled(&mut self) -> bool {
+        let now = Instant::now();
+        let holders = self.uses().filter(|(_, it)| it.memory.bytes() > 0);
+        let stalled = holders.filter(|(_, it)| now - it.progressed >= STALL_TIME_MAX);
+        let Some((largest, _)) = stalled.max_by_key(|(_, it)| it.memory.bytes()) else {
+            return false;
+        };
+        self.close(largest);
+        true
     }
 
     fn close(&mut self, number: u64) {

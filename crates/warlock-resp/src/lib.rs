@@ -20,11 +20,13 @@ mod encode;
 mod error;
 mod frames;
 mod glance;
+pub mod growth;
 mod inline;
 pub mod limits;
 mod parser;
 mod reply;
 mod request;
+pub mod text;
 pub mod units;
 mod value;
 

@@ -3,13 +3,16 @@
 use alloc::vec::Vec;
 use core::fmt::{self, Write};
 
-use crate::Protocol;
 use crate::decimal::{self, DIGITS_MAX};
 use crate::encode::append_header;
+use crate::{Protocol, growth};
 
 /// Strings of up to so many bytes add nothing to the [volume](ReplyWriter::volume).
 const SHORT_STRING: usize = 64;
 const _: () = assert!(DOUBLE_TEXT_LENGTH_MAX <= SHORT_STRING);
+
+/// Bytes that are reserved beside a string: for its header, its line end and a few numbers.
+const FRAMING: usize = 64;
 
 /// Appends replies to a connection's output buffer.
 ///
@@ -205,6 +208,7 @@ impl<'a> ReplyWriter<'a> {
             self.volume = self.volume.saturating_add(length);
         }
         if self.admits(length) {
+            growth::reserve(self.out, length + FRAMING);
             append_header(b'$', length, self.out);
             parts.for_each(|part| self.out.extend_from_slice(part));
             self.out.extend_from_slice(b"\r\n");
@@ -215,7 +219,7 @@ impl<'a> ReplyWriter<'a> {
     /// string of that length would be.
     pub fn encoded(&mut self, bytes: &[u8]) {
         if self.admits(bytes.len()) {
-            self.out.extend_from_slice(bytes);
+            growth::append(self.out, bytes);
         }
     }
 
@@ -332,6 +336,7 @@ impl<'a> ReplyWriter<'a> {
         for (slot, byte) in prefix[..3].iter_mut().zip(format.bytes()) {
             *slot = byte;
         }
+        growth::reserve(self.out, text.len() + FRAMING);
         append_header(b'=', prefix.len() + text.len(), self.out);
         self.out.extend_from_slice(&prefix);
         self.out.extend_from_slice(text);

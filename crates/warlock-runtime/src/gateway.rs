@@ -124,6 +124,7 @@ impl GatewayServer {
     pub fn open(self, shared: Arc<Shared>, front: &FrontHandle) -> ApiThread {
         shared.counters.activity.gateway.get_or_init(|| self.address);
         shared.counters.activity.users.show(Box::new(self.tables));
+        front.memory.add(&self.statistics.budget);
         self.host.node.get_or_init(|| (shared, front.relay(self.address)));
         self.thread
     }

@@ -62,11 +62,13 @@ pub async fn serve<H: Host>(
 ) {
     // A decoded reply takes more than its bytes.
     let budget = Budget::for_replies(options.memory, 2 * REPLY_BYTES_MAX);
+    host.share_memory(&budget);
     let gateway =
         Gateway::of_protocol(Arc::<H>::clone(&host), options.links, budget, "warlock-etcd-");
     let reader = Reader::new(gateway.clone(), Arc::<H>::clone(&host));
     let api = Api { gateway, cluster: Arc::<H>::clone(&host), reader };
     let seats = Seats::new(options.connections, options.memory);
+    host.share_memory(&seats.budget());
     let [links, ..] = api.gateway.tables();
     host.show(vec![seats.users(), links, Arc::clone(&api.reader.watches)]);
     boxed_run(listener, Arc::new(api), tls, seats, options.threads, stage).await;

@@ -323,6 +323,11 @@ impl Replies {
         self.ends.len() - late.count()
     }
 
+    /// The bytes of all replies.
+    pub(crate) const fn length(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Each reply, and who gets it.
     pub fn iter(&self) -> impl Iterator<Item = (ConnectionId, &[u8])> {
         let mut rest = 0;

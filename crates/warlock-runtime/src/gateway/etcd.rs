@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use axum::http::{HeaderMap, Response};
+use warlock_bridge::budget::{Budget, ClientMemory};
 use warlock_bridge::limits::LINKS_MAX;
 use warlock_bridge::places::Places;
 use warlock_etcd::limits::CONNECTIONS_MAX;
@@ -43,6 +44,7 @@ struct Host {
     node: u16,
     shared: Arc<Shared>,
     relay: Relay,
+    memory: Arc<ClientMemory>,
     metrics: EtcdMetrics,
     settings: EtcdSettings,
     /// The log has said that `tls.etcd_ca_user` cannot log in.
@@ -90,6 +92,7 @@ impl EtcdPort {
             node,
             shared,
             relay,
+            memory: Arc::clone(&front.memory),
             metrics,
             settings: settings.etcd.clone(),
             lacks_mapped_user: false.into(),
@@ -114,6 +117,10 @@ fn advertised(settings: &Settings, listen: SocketAddr) -> String {
 impl warlock_etcd::Host for Host {
     fn show(&self, tables: Vec<Arc<Places>>) {
         self.shared.counters.activity.users.show(Box::new(EtcdTables(tables)));
+    }
+
+    fn share_memory(&self, budget: &Arc<Budget>) {
+        self.memory.add(budget);
     }
 }
 

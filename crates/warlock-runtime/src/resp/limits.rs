@@ -11,6 +11,9 @@ pub(super) const READ_LENGTH: usize = 64 * 1024;
 /// Reads of one connection per turn. One that has more data waits for the next turn.
 pub(super) const READS_PER_TURN: usize = 4;
 
+/// Bytes by which the memory of a worker's clients changes before the other threads are told.
+pub(super) const MEMORY_STEP: usize = 256 * 1024;
+
 /// How long a client may keep sending after it was told of a protocol error.
 pub(super) const FAREWELL: Span = Span::from_millis(5000);
 

@@ -38,6 +38,7 @@ use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
+use warlock_bridge::budget::ClientMemory;
 use warlock_node::Shared;
 use warlock_node::api::worker::WorkerRequest;
 use warlock_node::client::limits::Limits;
@@ -66,6 +67,8 @@ pub struct FrontHandle {
     pub queues: Vec<Arc<AnswerQueue>>,
     pub waiters: Arc<Waiters>,
     pub address: SocketAddr,
+    /// What the clients hold of `client.memory_max`.
+    pub(crate) memory: Arc<ClientMemory>,
     halt: Arc<Halt>,
     acceptor: Arc<mio::Waker>,
     threads: Vec<JoinHandle<()>>,
@@ -103,7 +106,7 @@ pub fn start(
     front.unix_socket = listeners.unix_socket();
     let front = Arc::new(front);
     let (halt, mut prepared) = (Arc::new(Halt::default()), Vec::new());
-    let waiters = Arc::new(Waiters::new()?);
+    let (waiters, memory) = (Arc::new(Waiters::new()?), Arc::<ClientMemory>::default());
     for index in 0..front.workers {
         let turn = Turn::new(index, Arc::clone(&front), Arc::clone(&shared));
         prepared.push(Worker::new(
@@ -113,6 +116,7 @@ pub fn start(
             data_dir.clone(),
             asks.clone(),
             Arc::clone(&waiters),
+            Arc::clone(&memory),
         )?);
     }
     let queues: Vec<_> = prepared.iter().map(|worker| Arc::clone(&worker.queue)).collect();
@@ -120,8 +124,15 @@ pub fn start(
     let acceptor =
         Acceptor::new(listeners, front, Arc::clone(&halt), shared, queues.clone(), refusals)?;
     let waker = Arc::clone(&acceptor.waker);
-    let mut handle =
-        FrontHandle { queues, waiters, address, halt, acceptor: waker, threads: Vec::new() };
+    let mut handle = FrontHandle {
+        queues,
+        waiters,
+        address,
+        memory,
+        halt,
+        acceptor: waker,
+        threads: Vec::new(),
+    };
     for (index, worker) in prepared.into_iter().enumerate() {
         let all = handle.queues.clone();
         handle.spawn(format!("client-io-{index}"), move || worker.run(&all))?;

@@ -3,6 +3,7 @@
 use std::mem;
 
 use warlock_node::api::worker::ConnectionId;
+use warlock_node::client::limits::BUFFER_RETAINED;
 use warlock_node::client::{Connection, Connections, Turn};
 
 use super::socket::Socket;
@@ -34,11 +35,14 @@ pub(super) struct Sockets {
     lists: [Vec<usize>; 5],
     /// The bytes that all sockets held when each was last counted.
     memory: usize,
+    /// The part of those bytes that the links of the gateway and the etcd API held.
+    memory_of_links: usize,
 }
 
 struct Entry {
     socket: Socket,
     is_listed: [bool; 5],
+    is_link: bool,
     memory: usize,
 }
 
@@ -52,7 +56,8 @@ impl Sockets {
 
     /// Puts a socket into the [vacancy](Self::vacancy).
     pub(super) fn insert(&mut self, socket: Socket) {
-        let entry = Some(Box::new(Entry { socket, is_listed: [false; 5], memory: 0 }));
+        let is_link = socket.connection.is_link();
+        let entry = Some(Box::new(Entry { socket, is_listed: [false; 5], is_link, memory: 0 }));
         match self.free.pop() {
             Some(place) => self.entries[place] = entry,
             None => self.entries.push(entry),
@@ -62,6 +67,7 @@ impl Sockets {
     pub(super) fn remove(&mut self, place: usize) -> Option<Socket> {
         let entry = self.entries[place].take()?;
         self.memory -= entry.memory;
+        self.memory_of_links -= if entry.is_link { entry.memory } else { 0 };
         self.free.push(place);
         Some(entry.socket)
     }
@@ -108,15 +114,41 @@ impl Sockets {
         if let Some(entry) = &mut self.entries[place] {
             let before = mem::replace(&mut entry.memory, entry.socket.memory());
             self.memory = self.memory - before + entry.memory;
+            if entry.is_link {
+                self.memory_of_links = self.memory_of_links - before + entry.memory;
+            }
+        }
+    }
+
+    /// Counts the sockets that have got something from the host.
+    pub(super) fn count_touched(&mut self) {
+        for work in [Work::Flush, Work::Push] {
+            for index in 0..self.listed(work).len() {
+                self.count(self.listed(work)[index]);
+            }
+        }
+    }
+
+    /// Frees the spare capacity of all large buffers.
+    fn release_memory(&mut self) {
+        for place in self.places() {
+            if let Some(entry) = &mut self.entries[place]
+                && entry.memory > BUFFER_RETAINED
+            {
+                entry.socket.connection.release_memory();
+                self.count(place);
+            }
         }
     }
 
     /// The socket to close if all together hold too much memory: one that is stuck in the middle of
     /// a request, or else the one that holds most.
-    pub(super) fn victim(&self, turn: &mut Turn) -> Option<usize> {
+    pub(super) fn victim(&mut self, turn: &mut Turn) -> Option<usize> {
         if !turn.note_memory(self.memory) {
             return None;
         }
+        self.release_memory();
+        turn.note_memory(self.memory);
         let draining = |it: &Entry| it.socket.connection.draining(turn).min(it.memory);
         let all = self.entries.iter().flatten().map(|it| draining(it)).sum();
         if !turn.must_free_memory(self.memory, all) {
@@ -127,6 +159,11 @@ impl Sockets {
         let held = |it: &Entry| it.memory - if is_spared { draining(it) } else { 0 };
         let rank = |it: &Entry| (it.socket.connection.is_stuck(turn), held(it));
         self.places().max_by_key(|place| self.entries[*place].as_deref().map(rank))
+    }
+
+    /// The bytes that the connections of Redis clients held when each was last counted.
+    pub(super) const fn memory_of_clients(&self) -> usize {
+        self.memory - self.memory_of_links
     }
 
     pub(super) fn listed(&self, work: Work) -> &[usize] {

@@ -138,6 +138,9 @@ pub(crate) enum Next {
     Close,
     /// Writes no reply, and runs the request again at this time.
     Retry(Instant),
+    /// Runs the request again when there is memory for a reply of at least so many bytes. No
+    /// function returns it: the caller does, after it has taken the reply back.
+    AwaitRoom(usize),
     /// Ends its subscriptions, tracking and monitoring.
     Reset,
     /// Pauses the clients of the node.
@@ -224,9 +227,10 @@ impl<'a> NodeView<'a> {
         Arc::clone(&self.shared.status.lock())
     }
 
-    /// Bytes that the data may take: the limit of the cluster, or else that of this node.
+    /// Bytes that the data may take: the limit of the cluster, or else that of this node. As in
+    /// Redis, 0 means no limit.
     pub(super) fn memory_max(self) -> u64 {
-        self.settings().memory_max().unwrap_or(self.front.limits.data)
+        self.settings().memory_limit(self.front.limits.data).unwrap_or(0)
     }
 
     /// Whether clients are told that this node is the master.

@@ -88,7 +88,8 @@ pub fn command_table() -> &'static [CommandSpec] {
 }
 
 impl Command {
-    /// Calls the function of a connection command, which appends its reply to `out`.
+    /// Calls the function of a connection command, which appends its reply to `out`. A reply that
+    /// has no room is taken back, so a function with an effect must not have a long one.
     pub(crate) fn call(
         self,
         request: Request<'_>,
@@ -97,6 +98,9 @@ impl Command {
         turn: &mut Turn,
     ) -> Next {
         let row = self.row.expect("only connection commands run here");
+        // A reply such as that of `ECHO` takes over the memory of its request.
+        let repeated = request.arg(1).map_or(0, <[u8]>::len);
+        let room = turn.memory.reply_limit(&state.login, turn.now).saturating_add(repeated);
         let Turn { front, shared, now, conditions, subscribers, batcher, .. } = turn;
         let (now, is_loading) = (*now, conditions.is_loading());
         let glimpse = match &state.transaction.occasion {
@@ -113,10 +117,22 @@ impl Command {
             request,
             spec: self.spec,
         };
-        (row.function)(&mut call).unwrap_or_else(|error| {
+        call.reply.limit(room);
+        let next = (row.function)(&mut call).unwrap_or_else(|error| {
             call.reply.error(&error.text(row.spec.name));
             Next::Continue
-        })
+        });
+        if !call.reply.is_cut() && call.reply.length() <= room {
+            return next;
+        }
+        let length = call.reply.volume().max(call.reply.length()).max(room.saturating_add(1));
+        call.reply.take_back();
+        Next::AwaitRoom(length - repeated)
+    }
+
+    /// The name of a connection command or subcommand, or of a data command.
+    pub(crate) fn name(self) -> &'static str {
+        self.row.map_or(self.spec.name, |row| row.spec.name)
     }
 
     #[inline(always)]

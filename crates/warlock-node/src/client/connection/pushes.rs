@@ -7,7 +7,7 @@
 use std::mem;
 
 use warlock_paxos::mutant;
-use warlock_resp::{Protocol, ReplyWriter};
+use warlock_resp::{Protocol, ReplyWriter, growth};
 use warlock_store::LiveChange;
 
 use super::closing::{Closing, Fault};
@@ -120,7 +120,7 @@ impl Pushes<'_> {
         if self.state.is_subscribed() && self.has_room(push.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
             let out = self.output.buffer();
             let start = out.len();
-            out.extend_from_slice(push);
+            growth::append(out, push);
             if self.state.protocol == Protocol::Resp3 {
                 out[start] = b'>';
             }
@@ -142,7 +142,7 @@ impl Pushes<'_> {
 
     pub(super) fn on_monitored(&mut self, line: &[u8], turn: &mut Turn) {
         if self.follow_users(turn) && self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
-            self.output.buffer().extend_from_slice(line);
+            growth::append(self.output.buffer(), line);
         }
     }
 

@@ -58,6 +58,9 @@ impl LocalReader<'_> {
         if matches!(self.ongoing, Ongoing::Listing(_)) {
             return self.continue_listing(turn);
         }
+        if turn.time_slice.is_spent_on(spec.name, turn.now, &turn.front) {
+            return Verdict::Unanswered(Step::Waits(Reason::Yield));
+        }
         let (now_us, level) = (turn.log_time_us(), self.state.reads);
         let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
             return Verdict::Unanswered(self.await_read_index(turn));
@@ -83,12 +86,14 @@ impl LocalReader<'_> {
         let mut read_at = |permit: &Permit<'_>, now_us| {
             let asker = (self.state.login.user(), self.state.database);
             let mut reply = ReplyWriter::new(self.output.buffer(), self.state.protocol);
-            reply.limit(turn.memory.reply_limit(turn.now));
+            let room = turn.memory.reply_limit(&self.state.login, turn.now);
+            reply.limit(room);
             let (words, at) = ((&request, &mut turn.hashed), (now_us, permit.outlook()));
             let outcome = store.read_hashed(spec, asker, words, at, &mut reply, &mut lookups);
-            if reply.is_cut() {
-                is_starved = turn.memory.is_scarce(&turn.front.limits, turn.now);
-                turn.memory.note_cut(&turn.front.limits, turn.now);
+            // The writer leaves out only strings, and a reply may consist of numbers.
+            if reply.is_cut() || reply.length() > room {
+                is_starved = turn.memory.note_cut(&self.state.login, &turn.front.limits, turn.now);
+                turn.time_slice.note_discarded(spec.name);
                 self.output.trim();
             }
             outcome == ReadOutcome::Done
@@ -137,7 +142,7 @@ impl LocalReader<'_> {
             if self.state.reads == ReadLevel::Any { store.clock().log_time_us } else { now_us };
         // A pending batch may have expired the key, and another node may have revealed that.
         let now_us = permit.outlook().map_or(now_us, |outlook| outlook.time_us(now_us));
-        let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));
+        let reply = (self.state.protocol, turn.memory.reply_limit(&self.state.login, turn.now));
         let (login, database) = (&self.state.login, self.state.database);
         let listing = store.listing(spec, (login.user(), database), request, now_us, reply)?;
         Some(Box::new(SlicedListing::new(listing, login.access().version)))

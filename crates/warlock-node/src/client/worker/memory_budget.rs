@@ -1,8 +1,12 @@
 //! A worker's share of `client.memory_max`.
+//!
+//! The owner of the connections counts their allocated bytes. Between two counts, whatever writes a
+//! reply or a push charges it here, because one answer of the host may serve thousands of clients.
 
 use warlock_paxos::Instant;
 
 use crate::client::limits::{BUFFER_RETAINED, DRAINING_EXCESS, Limits, ROOM_PAUSE};
+use crate::client::state::login::Login;
 use crate::limits::REPLY_ALWAYS;
 
 /// Decides whether a reply or a push fits into the memory of a worker. All sizes are in bytes.
@@ -10,28 +14,65 @@ use crate::limits::REPLY_ALWAYS;
 pub(crate) struct MemoryBudget {
     /// The worker's share, and at least two of the longest requests.
     limit: usize,
-    /// The connections hold more than half of it.
-    is_crowded: bool,
-    /// What is left for replies, and for pushes.
-    reply_room: usize,
-    push_room: usize,
-    /// When a reply last did not fit.
-    exhausted: Option<Instant>,
+    /// What the last count has left of the share, and what was charged since.
+    counted_room: usize,
+    charged: usize,
+    /// Once so much is charged, the connections hold more than half of the share.
+    crowded_from: usize,
+    /// This worker's part of what the gateway and the etcd API hold.
+    of_apis: usize,
+    /// When a reply last did not fit: for a Redis client, and for a link of those APIs.
+    exhausted: [Option<Instant>; 2],
 }
 
 impl MemoryBudget {
     pub(super) fn new(limits: &Limits, workers: usize) -> Self {
-        let limit = (limits.memory / workers).max(2 * limits.request.request_length);
-        let (reply_room, push_room) = (usize::MAX, usize::MAX);
-        Self { limit, is_crowded: false, reply_room, push_room, exhausted: None }
+        Self {
+            limit: (limits.memory / workers).max(2 * limits.request.request_length),
+            counted_room: usize::MAX,
+            charged: 0,
+            crowded_from: usize::MAX,
+            of_apis: 0,
+            exhausted: [None; 2],
+        }
     }
 
     /// Records what the connections hold. Returns whether that is over the limit.
-    pub(super) fn note_used(&mut self, used: usize) -> bool {
-        self.is_crowded = used > self.limit / 2;
-        self.push_room = self.limit.saturating_sub(used);
-        self.reply_room = self.push_room.max(REPLY_ALWAYS);
+    pub(super) const fn note_used(&mut self, used: usize) -> bool {
+        self.crowded_from = (self.limit / 2 + 1).saturating_sub(used);
+        (self.counted_room, self.charged) = (self.limit.saturating_sub(used), 0);
         used > self.limit
+    }
+
+    /// Records this worker's part of what the gateway and the etcd API hold.
+    pub(super) const fn note_apis(&mut self, used: usize) {
+        self.of_apis = used;
+    }
+
+    /// Charges a reply that was written.
+    #[inline]
+    pub(crate) const fn charge(&mut self, length: usize) {
+        self.charged += length;
+    }
+
+    /// Reserves room for a push to a connection with `pending` unsent bytes, if there is any.
+    pub(crate) const fn reserve_push(&mut self, pending: usize, length: usize) -> bool {
+        let fits = length <= self.room() || pending + length <= BUFFER_RETAINED;
+        if fits {
+            self.charge(length);
+        }
+        fits
+    }
+
+    /// Records that a reply was cut, unless the limit of its connection was the cause. Returns
+    /// whether memory [was scarce](Self::is_scarce).
+    #[cold]
+    pub(crate) fn note_cut(&mut self, login: &Login, limits: &Limits, now: Instant) -> bool {
+        let (room, is_scarce) = (self.reply_room(login), self.is_scarce(login, limits, now));
+        if room < limits.output_hard && self.reply_limit(login, now) == room {
+            self.exhausted[usize::from(login.origin().is_gateway)] = Some(now);
+        }
+        is_scarce
     }
 
     /// Whether the connections hold too much, apart from replies that their clients are reading.
@@ -41,41 +82,44 @@ impl MemoryBudget {
     }
 
     /// Whether a reply that does not fit now may fit once other replies are sent.
-    pub(crate) fn is_scarce(&self, limits: &Limits, now: Instant) -> bool {
-        self.reply_limit(now) < (self.limit / 2).min(limits.output_hard)
-    }
-
-    /// Reserves room for a push to a connection with `pending` unsent bytes, if there is any. One
-    /// message may go to thousands of subscribers before memory is counted again.
-    pub(crate) const fn reserve_push(&mut self, pending: usize, length: usize) -> bool {
-        let fits = length <= self.push_room || pending + length <= BUFFER_RETAINED;
-        if fits {
-            self.push_room = self.push_room.saturating_sub(length);
-        }
-        fits
-    }
-
-    /// Charges a reply that was written.
-    pub(crate) fn note_reply(&mut self, length: usize) {
-        self.reply_room = self.reply_room.saturating_sub(length).max(REPLY_ALWAYS);
-    }
-
-    /// Records that a reply was cut, unless the limit of its connection was the cause.
-    pub(crate) fn note_cut(&mut self, limits: &Limits, now: Instant) {
-        if self.reply_room < limits.output_hard && self.reply_limit(now) == self.reply_room {
-            self.exhausted = Some(now);
-        }
+    pub(crate) fn is_scarce(&self, login: &Login, limits: &Limits, now: Instant) -> bool {
+        self.reply_limit(login, now) < (self.limit / 2).min(limits.output_hard)
     }
 
     /// The longest reply that may be written now. Finding that a reply does not fit costs as much
     /// as writing it, so after one was cut only short ones are tried for a moment.
-    pub(crate) fn reply_limit(&self, now: Instant) -> usize {
+    #[inline]
+    pub(crate) fn reply_limit(&self, login: &Login, now: Instant) -> usize {
+        let exhausted = self.exhausted[usize::from(login.origin().is_gateway)];
         let is_recent = |at| now.since(at) < ROOM_PAUSE;
-        if self.exhausted.is_some_and(is_recent) { REPLY_ALWAYS } else { self.reply_room }
+        if exhausted.is_some_and(is_recent) { REPLY_ALWAYS } else { self.reply_room(login) }
     }
 
     /// Whether the stricter output limit applies.
+    #[inline]
     pub(crate) const fn is_crowded(&self) -> bool {
-        self.is_crowded
+        self.charged >= self.crowded_from
+    }
+
+    /// Whether replies without room have added up, so that requests must wait for the next count.
+    #[inline]
+    pub(crate) const fn is_overdrawn(&self) -> bool {
+        self.charged.saturating_sub(self.counted_room) > REPLY_ALWAYS
+    }
+
+    /// Whether much was charged since the last count.
+    pub(super) const fn needs_count(&self) -> bool {
+        self.charged > REPLY_ALWAYS
+    }
+
+    const fn room(&self) -> usize {
+        self.counted_room.saturating_sub(self.charged)
+    }
+
+    /// An API reserves memory for each reply that its link reads, so the link does not wait for it.
+    #[inline]
+    fn reply_room(&self, login: &Login) -> usize {
+        let of_apis = if login.origin().is_gateway { 0 } else { self.of_apis };
+        self.room().saturating_sub(of_apis).max(REPLY_ALWAYS)
     }
 }

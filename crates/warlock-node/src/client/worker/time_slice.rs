@@ -22,6 +22,8 @@ pub(crate) struct TimeSlice {
     ended: Cell<Option<Instant>>,
     /// How long the command that is about to end has run in earlier turns.
     earlier: Cell<Option<Span>>,
+    /// The last command whose reply was discarded in this turn, for lack of memory.
+    discarded: Option<&'static str>,
 }
 
 impl TimeSlice {
@@ -52,6 +54,18 @@ impl TimeSlice {
             let is_same = self.heavy.replace(by) == Some(by);
             self.replied = length + if is_same { self.replied } else { 0 };
         }
+    }
+
+    /// Records that the reply to a command was built in vain.
+    pub(crate) const fn note_discarded(&mut self, name: &'static str) {
+        self.discarded = Some(name);
+    }
+
+    /// Whether this command must yield in the turn that began at `began`. Many clients may send it
+    /// at once, and all others would wait while reply after reply is built and discarded.
+    #[inline]
+    pub(crate) fn is_spent_on(&self, name: &str, began: Instant, front: &Front) -> bool {
+        self.discarded == Some(name) && front.now().since(began) > TURN_MAX
     }
 
     /// Whether a connection must yield in the turn that began at `began`. One with only light

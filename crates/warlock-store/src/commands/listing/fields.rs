@@ -81,6 +81,6 @@ impl FieldListing {
     }
 
     pub(super) const fn memory(&self) -> usize {
-        self.encoded.len()
+        self.encoded.capacity()
     }
 }

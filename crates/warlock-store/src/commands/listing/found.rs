@@ -104,7 +104,7 @@ impl Found {
 
     pub(super) fn memory(&self) -> usize {
         let entries = self.sorted.len() * 2 * size_of::<(Box<[u8]>, Option<Item>)>();
-        self.encoded.len() + self.sorted_bytes + entries
+        self.encoded.capacity() + self.sorted_bytes + entries
     }
 }
 

@@ -114,7 +114,7 @@ impl LockListing {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.encoded.len() + self.found_bytes + self.found.len() * 2 * size_of::<Vec<u8>>()
+        self.encoded.capacity() + self.found_bytes + self.found.len() * 2 * size_of::<Vec<u8>>()
     }
 
     fn search_shard(&mut self) -> Outcome {

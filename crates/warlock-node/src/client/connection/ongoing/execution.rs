@@ -4,15 +4,18 @@ use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 
-use warlock_resp::{Frames, Protocol, ReplyWriter};
+use warlock_resp::{Frames, Protocol, ReplyWriter, growth};
 use warlock_store::Glimpse;
 
 use crate::client::limits::ELEMENT_ALWAYS;
 use crate::client::state::agenda::{Agenda, Item, Share};
+use crate::client::state::login::Login;
 use crate::client::worker::Turn;
 
-const TOO_LONG: &str = "ERR the command was executed, but the reply to EXEC would be longer than \
-                        client.output_bytes_max, or than client.memory_max leaves: ask for less";
+/// Stands in the reply to `EXEC` for that of a connection command.
+pub(crate) const TOO_LONG: &str = "ERR the command was executed, but the reply to EXEC would be \
+                                   longer than client.output_bytes_max, or than \
+                                   client.memory_max leaves: ask for less";
 
 /// A transaction with an agenda, from `EXEC` to its reply.
 #[derive(Debug)]
@@ -63,8 +66,8 @@ impl Execution {
     }
 
     /// Takes the log's reply to the transaction, or to one of its connection commands.
-    pub(crate) fn take_from_log(&mut self, reply: &[u8], turn: &Turn) {
-        if self.elements.is_none() { self.begin(reply) } else { self.add(reply, turn) }
+    pub(crate) fn take_from_log(&mut self, reply: &[u8], login: &Login, turn: &Turn) {
+        if self.elements.is_none() { self.begin(reply) } else { self.add(reply, login, turn) }
     }
 
     /// The next item of the agenda. The reply is complete up to its place.
@@ -105,7 +108,7 @@ impl Execution {
 
     pub(crate) fn finish(self) -> Executed {
         let Self { agenda, elements, passed: (_, start), mut reply, is_last, .. } = self;
-        reply.extend_from_slice(&elements.unwrap_or_default()[start..]);
+        growth::append(&mut reply, &elements.unwrap_or_default()[start..]);
         Executed { reply, closes: is_last, concerns_tracking: agenda.concerns_tracking() }
     }
 
@@ -116,7 +119,9 @@ impl Execution {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.agenda.bytes() + self.elements.as_ref().map_or(0, Vec::len) + self.reply.len()
+        self.agenda.bytes()
+            + self.elements.as_ref().map_or(0, Vec::capacity)
+            + self.reply.capacity()
     }
 
     /// Takes the log's reply to the transaction.
@@ -142,7 +147,7 @@ impl Execution {
             (self.passed, self.elements.as_deref().unwrap_or_default());
         let due = Frames::split(&elements[start..]).take(place.saturating_sub(count));
         let end = start + due.map(<[u8]>::len).sum::<usize>();
-        self.reply.extend_from_slice(&elements[start..end]);
+        growth::append(&mut self.reply, &elements[start..end]);
         self.passed = (place.max(count), end);
     }
 
@@ -161,10 +166,10 @@ impl Execution {
     }
 
     /// Adds the reply to a connection command.
-    pub(crate) fn add(&mut self, element: &[u8], turn: &Turn) {
-        let most = turn.memory.reply_limit(turn.now).min(turn.front.limits.output_hard);
+    pub(crate) fn add(&mut self, element: &[u8], login: &Login, turn: &Turn) {
+        let most = turn.memory.reply_limit(login, turn.now).min(turn.front.limits.output_hard);
         if element.len() <= most.saturating_sub(self.reply.len()).max(ELEMENT_ALWAYS) {
-            self.reply.extend_from_slice(element);
+            growth::append(&mut self.reply, element);
         } else {
             ReplyWriter::new(&mut self.reply, Protocol::Resp2).error(TOO_LONG);
         }

@@ -17,7 +17,7 @@ use super::local::call;
 use crate::api::worker::Bulletin;
 use crate::client::commands::{self, Command, Kind, Next};
 use crate::client::connection::ongoing::Ongoing;
-use crate::client::connection::ongoing::execution::{Executed, Execution};
+use crate::client::connection::ongoing::execution::{Executed, Execution, TOO_LONG};
 use crate::client::connection::recording::{note_denial, show_to_monitors};
 use crate::client::connection::step::{Reason, Step};
 use crate::client::connection::subscriptions::Pending;
@@ -54,7 +54,9 @@ impl Pipeline {
     pub(super) fn take_element(&mut self, start: usize, turn: &mut Turn) {
         let element = self.output.buffer().split_off(start);
         turn.time_slice.note_work(self.state.id, false, element.len());
-        self.ongoing.execution().expect(EXECUTING).add(&element, turn);
+        self.ongoing.execution().expect(EXECUTING).add(&element, &self.state.login, turn);
+        turn.memory.charge(element.len());
+        self.output.trim();
     }
 
     /// Works the agenda off as far as that is possible now. Returns whether `EXEC` has its reply.
@@ -66,7 +68,8 @@ impl Pipeline {
                 self.end_execution();
                 break;
             };
-            let yields = has_run && turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
+            let is_spent = || turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
+            let yields = turn.memory.is_overdrawn() || (has_run && is_spent());
             reason = if yields { Some(Reason::Yield) } else { self.carry_out(&item, turn) };
             if reason.is_some() {
                 self.ongoing.execution().expect(EXECUTING).put_back(item);
@@ -103,6 +106,11 @@ impl Pipeline {
     /// Runs a connection command, or begins to. Returns the reason if it has to be tried again.
     #[expect(clippy::unwrap_in_result, reason = "`None` means done, and is no failure")]
     fn run_queued(&mut self, queued: &Queued, turn: &mut Turn) -> Option<Reason> {
+        let request = queued.request();
+        let command = commands::look_up(request, &turn.shared.store).expect("it was queued");
+        if turn.time_slice.is_spent_on(command.name(), turn.now, &turn.front) {
+            return Some(Reason::Yield);
+        }
         self.follow_users(turn);
         let glimpse = self.ongoing.execution().expect(EXECUTING).glimpse();
         let start = self.output.buffer().len();
@@ -113,8 +121,6 @@ impl Pipeline {
         // The local state includes the transaction, and so all that was decided before it.
         self.state.has_proof = true;
         self.state.transaction.occasion = Occasion::Executed(glimpse.clone());
-        let request = queued.request();
-        let command = commands::look_up(request, &turn.shared.store).expect("it was queued");
         let step = self.call_queued(command, queued, glimpse.as_deref(), turn);
         if step.reason().is_none() {
             if turn.shared.counters.statistics.is_monitored() {
@@ -178,6 +184,11 @@ impl Pipeline {
                     empty_cache(&self.state, turn);
                 }
                 self.reply().simple("OK");
+                Step::Done
+            }
+            // The transaction has taken effect, so its command cannot wait for a later state.
+            (_, Next::AwaitRoom(_)) => {
+                self.reply().error(TOO_LONG);
                 Step::Done
             }
             (_, next) => self.follow_up(spec, next, turn),

@@ -63,6 +63,7 @@ impl Pipeline {
         match (report, &mut self.ongoing) {
             (Report::Part(bytes), Ongoing::Export(export)) => {
                 export.note_part();
+                turn.memory.charge(bytes.len());
                 self.output.buffer().extend_from_slice(&bytes);
             }
             (Report::Exported(Err(text)), Ongoing::Export(export)) if !export.has_begun() => {

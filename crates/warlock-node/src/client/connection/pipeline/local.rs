@@ -14,8 +14,12 @@ use crate::client::connection::recording::{record, show_to_monitors, track_reads
 use crate::client::connection::step::{Reason, Step};
 use crate::client::connection::subscriptions::Pending;
 use crate::client::connection::wait::Awaiting;
+use crate::client::limits::ROOM_PAUSE;
 use crate::client::state::ConnectionState;
 use crate::client::worker::Turn;
+
+const NO_ROOM: &str = "ERR the reply is longer than client.memory_max leaves: ask for less, or try \
+                       again later";
 
 impl Pipeline {
     /// Calls the function of a connection command.
@@ -28,6 +32,14 @@ impl Pipeline {
     ) -> Step {
         if needs.is_listed() {
             self.state.note_command(command.spec, request);
+        }
+        if let Some(length) = self.output.awaited_room()
+            && length > turn.memory.reply_limit(&self.state.login, turn.now)
+        {
+            return self.await_room(length, turn);
+        }
+        if turn.time_slice.is_spent_on(command.name(), turn.now, &turn.front) {
+            return Step::Waits(Reason::Yield);
         }
         let start = self.output.buffer().len();
         let mut next = call(&mut self.state, &mut self.output, command, request, turn);
@@ -67,6 +79,7 @@ impl Pipeline {
             Next::Continue => {}
             Next::Close => return Step::Last,
             Next::Retry(at) => return Step::Waits(Reason::Login(at)),
+            Next::AwaitRoom(length) => return self.await_room(length, turn),
             Next::Reset => self.with_pushes(|it| it.unsubscribe_all(turn)),
             Next::Pause(pause) => turn.begin_pause(pause),
             Next::Kill { blocked, closes } => {
@@ -120,6 +133,19 @@ impl Pipeline {
             }
             Next::Migrate(command) => return self.begin_migration(spec, command, turn),
         }
+        Step::Done
+    }
+
+    /// Has a request wait as a read does until its reply of `length` bytes fits, or refuses it.
+    #[cold]
+    fn await_room(&mut self, length: usize, turn: &Turn) -> Step {
+        let limits = &turn.front.limits;
+        let is_starved = turn.memory.is_scarce(&self.state.login, limits, turn.now);
+        if self.output.waits_for_room(is_starved, turn.now, limits.answer) {
+            self.output.await_room(length);
+            return Step::Waits(Reason::Memory(turn.now.after(ROOM_PAUSE)));
+        }
+        self.reply().error(NO_ROOM);
         Step::Done
     }
 
@@ -177,6 +203,7 @@ impl Pipeline {
         if self.ongoing.is_transaction() {
             self.take_element(start, turn);
         } else {
+            turn.memory.charge(self.output.buffer().len() - start);
             self.end_reply(start);
             self.deferred.iter_mut().for_each(|deferred| deferred.pop());
         }
@@ -201,6 +228,10 @@ pub(super) fn call(
         turn.publish_stats();
     }
     let next = command.call(request, state, output.buffer(), turn);
+    if matches!(next, Next::AwaitRoom(_)) {
+        turn.time_slice.note_discarded(command.name());
+        output.trim();
+    }
     if is_about_node {
         turn.follow_slow_log();
     }

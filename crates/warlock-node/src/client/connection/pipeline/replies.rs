@@ -123,6 +123,8 @@ impl Pipeline {
         let Some(Awaiting::Data(spec)) = self.wait.awaiting() else { return };
         self.wait.end(&turn.front);
         self.arrivals.note_wait_ended(turn.now);
+        self.output.note_wait_ended(turn.now);
+        turn.memory.charge(reply.len());
         self.deliver(spec, reply, turn);
     }
 
@@ -178,7 +180,7 @@ impl Pipeline {
         // The confirmation of a subscription counts as a message, which `CLIENT REPLY` lets pass.
         if let Some(execution) = self.ongoing.execution() {
             self.output.hold();
-            execution.take_from_log(reply, turn);
+            execution.take_from_log(reply, &self.state.login, turn);
         } else if self.state.replies.end() || (spec.is_subscription() && !reply.starts_with(b"-")) {
             self.output.append_from_log(reply);
         }

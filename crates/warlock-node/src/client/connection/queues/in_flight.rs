@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use warlock_paxos::{Instant, Span};
 use warlock_store::{Class, CommandSpec};
 
+use super::output::allocated;
 use crate::client::limits::{
     BUFFER_RETAINED, HEAVY_PATIENCE, LATE_ANSWER, QUEUED_REPLIES_MAX, WHOLE_COMMAND_MAX,
 };
@@ -129,7 +130,7 @@ impl InFlight {
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {
-        self.queued.len()
+        allocated(self.queued.len(), self.queued.capacity())
     }
 
     pub(crate) const fn is_long(&self) -> bool {

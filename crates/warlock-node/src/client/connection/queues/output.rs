@@ -1,8 +1,10 @@
 //! The replies of one connection that have not been sent.
 
 use std::io::{self, ErrorKind, Write};
+use std::mem;
 
 use warlock_paxos::{Instant, Span, mutant};
+use warlock_resp::growth;
 
 use crate::client::limits::{
     BUFFER_RETAINED, DRAINING_EXCESS, DRAINING_STALL_MAX, REPLIES_PER_TURN, SENDS_FIRST_MIN,
@@ -29,6 +31,8 @@ pub(crate) struct Output {
     sends_first: bool,
     /// Since when reads have found no room for their replies in the worker's memory.
     starved_since: Option<Instant>,
+    /// Bytes of the reply to a connection command that waits for such room.
+    awaited_room: Option<usize>,
 }
 
 impl Output {
@@ -42,11 +46,12 @@ impl Output {
             last_sent: now,
             sends_first: false,
             starved_since: None,
+            awaited_room: None,
         }
     }
 
     pub(crate) fn append_from_log(&mut self, reply: &[u8]) {
-        self.bytes.extend_from_slice(reply);
+        growth::append(&mut self.bytes, reply);
         self.newest_reply = reply.len();
     }
 
@@ -57,12 +62,25 @@ impl Output {
 
     /// Appends what was kept back.
     pub(crate) fn release(&mut self) {
-        self.bytes.extend(self.held.take().unwrap_or_default());
+        growth::append(&mut self.bytes, &self.held.take().unwrap_or_default());
     }
 
     /// Bytes that are kept back.
     pub(crate) fn held(&self) -> usize {
         self.held.as_ref().map_or(0, Vec::len)
+    }
+
+    /// The allocated bytes, including those that are sent or not used yet.
+    pub(crate) fn memory(&self) -> usize {
+        let held = self.held.as_ref().map_or(0, |held| allocated(held.len(), held.capacity()));
+        allocated(self.pending(), self.bytes.capacity()) + held
+    }
+
+    /// Records that a client with nothing to read has not stalled, however long it has waited.
+    pub(crate) fn note_wait_ended(&mut self, now: Instant) {
+        if self.pending() == 0 {
+            self.progress = now;
+        }
     }
 
     pub(crate) fn check_progress(&mut self, now: Instant) {
@@ -87,7 +105,9 @@ impl Output {
 
     #[inline]
     pub(crate) fn is_over_soft_limit(&self, login: &Login, turn: &Turn) -> bool {
-        let soft = turn.front.limits.output_soft(login.is_let_in(), turn.memory.is_crowded());
+        // The gateway and the etcd API read while they send, so their links need no long buffer.
+        let is_strict = turn.memory.is_crowded() || login.origin().is_gateway;
+        let soft = turn.front.limits.output_soft(login.is_let_in(), is_strict);
         self.pending() >= soft && !mutant!(OutputUnbounded)
     }
 
@@ -124,9 +144,34 @@ impl Output {
         self.starved_since.is_some_and(|since| now.since(since) < patience)
     }
 
-    /// Frees the memory of a reply that was cut.
+    /// Records the length of the reply that has found no room, so that it is not built again
+    /// before it fits.
+    pub(crate) const fn await_room(&mut self, length: usize) {
+        self.awaited_room = Some(length);
+    }
+
+    pub(crate) const fn awaited_room(&self) -> Option<usize> {
+        self.awaited_room
+    }
+
+    /// Records that the request which may have waited for room is answered.
+    pub(crate) const fn end_wait_for_room(&mut self) {
+        (self.starved_since, self.awaited_room) = (None, None);
+    }
+
+    /// Frees spare capacity, such as that of a reply that was cut.
     pub(crate) fn trim(&mut self) {
-        self.bytes.shrink_to(self.bytes.len() + BUFFER_RETAINED);
+        for buffer in [&mut self.bytes].into_iter().chain(&mut self.held) {
+            buffer.shrink_to(buffer.len() + BUFFER_RETAINED);
+        }
+    }
+
+    /// Also frees what was sent, if that is worth a copy of the rest. No reply may be under way.
+    pub(crate) fn release_memory(&mut self) {
+        if self.sent >= self.bytes.len() / 8 {
+            self.bytes.drain(..mem::take(&mut self.sent));
+        }
+        self.trim();
     }
 
     /// Sends what the socket takes in one call, and returns its length: 0 if the socket is full.
@@ -169,8 +214,15 @@ impl Output {
         } else if self.sent >= self.bytes.len() / 2 {
             self.bytes.drain(..self.sent);
             self.sent = 0;
+            self.bytes.shrink_to(self.bytes.len() + 2 * REPLIES_PER_TURN);
         }
     }
+}
+
+/// The bytes that count of a buffer. Every connection may keep a small one, of which only the
+/// content counts: otherwise idle clients would use up the limit.
+pub(crate) const fn allocated(length: usize, capacity: usize) -> usize {
+    if capacity > BUFFER_RETAINED { capacity } else { length }
 }
 
 #[cfg(test)]
@@ -216,6 +268,23 @@ mod tests {
             }
             assert_eq!(socket.got, text, "{room} bytes at a time");
         }
+    }
+
+    #[test]
+    fn a_buffer_counts_with_its_capacity_until_that_is_freed() {
+        const MIB: usize = 1 << 20;
+        let mut output = Output::new(NOW);
+        output.buffer().reserve(16 * MIB);
+        output.buffer().resize(8 * MIB, b'x');
+        output.flush(&mut Socket { room: 2 * MIB, got: Vec::new() }, NOW).unwrap();
+        assert_eq!((output.pending(), output.memory()), (6 * MIB, 16 * MIB));
+        output.release_memory();
+        assert_eq!((output.pending(), output.memory()), (6 * MIB, 6 * MIB + BUFFER_RETAINED));
+        output.flush(&mut Socket { room: 5 * MIB, got: Vec::new() }, NOW).unwrap();
+        assert!(output.memory() < 2 * MIB);
+        output.flush(&mut Socket { room: MIB, got: Vec::new() }, NOW).unwrap();
+        output.shrink(false);
+        assert_eq!(output.memory(), 0);
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl LocalReader<'_> {
             now_us,
             accepts_due_keys: level == ReadLevel::Any,
             counts_uses: !state.marks.has(Mark::NoTouch),
-            reply_max: turn.memory.reply_limit(turn.now),
+            reply_max: turn.memory.reply_limit(&state.login, turn.now),
         };
         let is_monitored = turn.shared.counters.statistics.is_monitored();
         let peer = is_monitored.then(|| state.client.peer().monitored().to_string());
