@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::json;
-use warlock_tests::{Cluster, Node, Response, done, operate};
+use warlock_tests::{Cluster, Node, Response, done, eventually, operate};
 
 fn with_site() -> (Cluster, String) {
     let cluster = Cluster::builder().nodes(1).with_gateway().set("gateway.hosts", "\"poll.test\"");
@@ -107,4 +107,23 @@ fn a_visitor_cannot_fill_the_memory() {
     done(node, &["quota", "set", "app:poll:", "8mb"]);
     done(node, &["app", "deploy", "poll", &site]);
     assert!(!fill(99).contains("OOM"));
+}
+
+#[test]
+fn the_locks_of_visitors_count_and_end_with_the_app() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    done(node, &["quota", "set", "app:poll:", "10kb"]);
+    done(node, &["app", "deploy", "poll", &site, "--serve-as", "poll.test"]);
+    let acquire = |name| format!("LOCK.ACQUIRE app:poll:{name} tab PX 31536000000");
+    let taken = (0..99).take_while(|it| visit(node, "poll.test", &acquire(*it)).status == 200);
+    assert!((10..40).contains(&taken.count()));
+    assert!(visit(node, "poll.test", &acquire(99)).text().contains("prefix 'app:poll:'"));
+    let listed = done(node, &["quota"]);
+    assert!(listed.contains("'app:poll:' has keys 0.0 KiB, locks 9."), "{listed}");
+    done(node, &["app", "remove", "poll"]);
+    eventually("the locks have ended", || {
+        let locks = node.connect().text(&["LOCK.LIST"]);
+        (locks == "[]").then_some(()).ok_or(locks)
+    });
 }

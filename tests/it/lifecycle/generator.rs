@@ -77,6 +77,7 @@ impl Generator {
         self.write_users();
         self.write_placement();
         self.write_quotas();
+        self.write_app(address);
         let specs = drawable(|spec| spec.name != "flushall");
         for db in 0..RANDOM_DBS {
             self.node.select(db);

@@ -28,7 +28,8 @@ pub(crate) enum AppAction {
     /// List the apps, with their host names.
     #[command(alias = "ls")]
     List,
-    /// Stop serving an app, and delete its files and feeds. The keys that its pages wrote stay.
+    /// Stop serving an app, end its locks and sessions, and delete its files and feeds. The keys
+    /// that its pages wrote stay.
     #[command(aliases = ["rm", "delete"])]
     Remove {
         /// The name of the app.

@@ -1,5 +1,7 @@
 //! `quota`: limits the size of the keys with a prefix.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use warlock_client::Value;
@@ -10,7 +12,7 @@ use crate::cli::quota::QuotaAction;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{parse, warlock};
 use crate::output::failure::Failure;
-use crate::output::{Output, bytes, printable, render};
+use crate::output::{Output, bytes, render};
 
 /// The reply to `WARLOCK QUOTA LIST`. Its JSON form is a public interface.
 #[derive(Debug, Deserialize, Serialize)]
@@ -24,6 +26,9 @@ struct Quota {
     max_bytes: u64,
     used_bytes: u64,
     counted: bool,
+    /// For the quota of an app: the parts of `used_bytes` that are no keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    app_bytes: BTreeMap<String, u64>,
 }
 
 impl Quota {
@@ -33,6 +38,16 @@ impl Quota {
             100.. => "full: writes are refused".to_owned(),
             percent => format!("{percent}% used"),
         }
+    }
+
+    /// A line with the parts of the use, if an app holds anything beside keys.
+    fn breakdown(&self) -> Option<String> {
+        let held: u64 = self.app_bytes.values().sum();
+        let parts = self.app_bytes.iter().filter(|(_, used)| **used > 0);
+        let parts =
+            parts.map(|(name, used)| format!(", {} {}", name.replace('_', " "), bytes(*used)));
+        let (prefix, keys) = (&self.prefix, bytes(self.used_bytes.saturating_sub(held)));
+        (held > 0).then(|| format!("'{prefix}' has keys {keys}{}\n", String::from_iter(parts)))
     }
 }
 
@@ -66,8 +81,11 @@ async fn set(prefix: &str, size: u64, operator: &Operator, output: &Output) -> R
         operator.pause(&format!("the quota is set; counting its keys: {found} so far")).await?;
     };
     let (used, limit) = (bytes(quota.used_bytes), bytes(quota.max_bytes));
-    let text =
-        format!("the keys under '{}' take {used} of {limit} ({})\n", quota.prefix, quota.state());
+    let user = match quota.app_bytes.is_empty() {
+        true => format!("the keys under '{}' take", quota.prefix),
+        false => format!("the app's data under '{}' takes", quota.prefix),
+    };
+    let text = format!("{user} {used} of {limit} ({})\n", quota.state());
     output.show(&quota, &(text + &overcommitment(operator, output).await.unwrap_or_default()));
     Ok(())
 }
@@ -90,9 +108,10 @@ fn show(listed: &Listed, output: &Output) {
     let mut table = output.table(&["PREFIX", "USED", "LIMIT", "STATE"]);
     for quota in &listed.quotas {
         let (used, limit) = (bytes(quota.used_bytes), bytes(quota.max_bytes));
-        table.add_row([printable(&quota.prefix), used, limit, quota.state()]);
+        table.add_row([&quota.prefix, &used, &limit, &quota.state()]);
     }
-    output.show(listed, &render(&table));
+    let breakdowns = String::from_iter(listed.quotas.iter().filter_map(Quota::breakdown));
+    output.show(listed, &(render(&table) + &breakdowns));
 }
 
 async fn find(prefix: &str, operator: &Operator, output: &Output) -> Result<Quota, Failure> {

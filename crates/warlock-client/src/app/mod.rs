@@ -9,6 +9,8 @@ pub(crate) mod files;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use warlock_resp::text::quote;
+
 use self::files::AppFiles;
 use crate::{Client, Command, Error, Value};
 
@@ -158,8 +160,8 @@ impl App {
         }
     }
 
-    /// Gives the keys of the app a quota, so that no visitor can fill the memory. One that an
-    /// operator has set for them stays.
+    /// Gives the prefix of the app a quota, so that no visitor can fill the memory. One that an
+    /// operator has set for it stays.
     async fn limit(&self, client: &Client) -> Result<(), Error> {
         let (quota, prefix) = (Command::new("WARLOCK").arg("QUOTA"), self.prefix());
         let listed: String = client.query(&quota.clone().arg("LIST")).await?;
@@ -187,7 +189,8 @@ impl App {
         Ok(has_user && client.query(&Command::new("EXISTS").arg(self.files_key())).await?)
     }
 
-    /// Removes the user, the files and the feeds. The keys that the pages have written stay.
+    /// Removes the user, the files and the feeds. The cluster ends the user's locks, sessions and
+    /// scripts. The keys that the pages have written stay, except for those of sessions.
     ///
     /// # Errors
     /// A command has failed.
@@ -268,9 +271,9 @@ impl App {
                 let words = [cursor.as_deref().unwrap_or("0"), "MATCH", &pattern, "COUNT", "10000"];
                 let (next, found): (String, Vec<Vec<u8>>) =
                     client.query(&Command::new(command).args(words)).await?;
-                if let Some(name) = found.first().map(|it| it.escape_ascii()) {
+                if let Some(name) = found.first().map(quote) {
                     return Err(in_use(format!(
-                        "anybody could read and write {pattern}, such as \"{name}\""
+                        "anybody could read and write {pattern}, such as {name}"
                     )));
                 }
                 cursor = Some(next);

@@ -4,9 +4,10 @@
 //! if it has changed the sums. A node therefore starts without reading its keys.
 
 use warlock_data::base::limits::{DATABASES, PARTS, QUOTA_PREFIX_MAX, QUOTAS_MAX};
+use warlock_data::base::version::Feature;
 
-use super::key_pass;
 use super::settings::{get, put};
+use super::{apps, key_pass};
 use crate::keyspace::Keyspace;
 use crate::keyspace::pass_position::PassPosition;
 use crate::keyspace::quotas::{Quota, Quotas, shown_prefix};
@@ -88,6 +89,14 @@ pub fn load(keyspace: &mut Keyspace) {
     install(keyspace, all);
 }
 
+/// Finds the quota of each app again, after the users or the feature version have changed.
+pub fn link_apps(keyspace: &mut Keyspace) {
+    if keyspace.shared.has(Feature::AppQuotas) && !keyspace.state.quotas.is_empty() {
+        let all = keyspace.state.quotas.all().to_vec();
+        install(keyspace, all);
+    }
+}
+
 /// Whether all sums equal a new count. It reads every key.
 pub fn equal_recount(keyspace: &Keyspace) -> bool {
     let all = keyspace.state.quotas.all();
@@ -95,7 +104,10 @@ pub fn equal_recount(keyspace: &Keyspace) -> bool {
     while from < PassPosition::END && !all.is_empty() {
         from = count(keyspace, from, &mut found, |quota, at| at < quota.counted_to);
     }
+    let quotas = &keyspace.state.quotas;
     all.iter().map(|quota| quota.sums).eq(found)
+        && all.iter().map(|quota| &quota.app_users).eq(&apps::users_by_quota(keyspace, quotas))
+        && all.iter().map(|quota| quota.app_usage).eq(apps::count(keyspace, quotas))
 }
 
 /// Adds the wanted keys of one batch to the `sums` of their quotas. Returns where to continue.
@@ -121,7 +133,13 @@ fn replace_all(keyspace: &mut Keyspace, all: Vec<Quota>) {
     install(keyspace, all);
 }
 
-fn install(keyspace: &mut Keyspace, all: Vec<Quota>) {
+fn install(keyspace: &mut Keyspace, mut all: Vec<Quota>) {
+    let users = apps::users_by_quota(keyspace, &Quotas::new(all.clone()));
+    if all.iter().map(|quota| &quota.app_users).ne(&users) {
+        all.iter_mut().zip(users).for_each(|(quota, users)| quota.app_users = users);
+        let usages = apps::count(keyspace, &Quotas::new(all.clone()));
+        all.iter_mut().zip(usages).for_each(|(quota, usage)| quota.app_usage = usage);
+    }
     keyspace.shared.publish_quotas(|shown| *shown = all.iter().map(Quota::usage).collect());
     keyspace.state.quotas = Quotas::new(all);
 }

@@ -2,16 +2,23 @@
 //!
 //! Every change of a key updates the sums. A command is judged by the sums from before its entry,
 //! so that a transaction is stopped by its own writes only far beyond the limit.
+//!
+//! A quota that covers the prefix of an app also has the sums of its [other state](AppUsage) (T10).
 
 use std::collections::BTreeSet;
 use std::mem;
 
-use warlock_data::base::limits::{DATABASES, QUOTA_EXCESS_BYTES_LEAST, QUOTA_EXCESS_SHARE};
+use warlock_data::base::limits::{
+    APP_CACHE_SHARE, APP_RESERVE_SHARE, DATABASES, PARTS, QUOTA_EXCESS_BYTES_LEAST,
+    QUOTA_EXCESS_SHARE,
+};
 use warlock_data::base::placement::{Hasher, Key};
 use warlock_data::base::version::{Feature, Version};
+use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
+use super::app_usage::{AppUsage, Charge, Resource};
 use super::pass_position::PassPosition;
 
 /// All quotas of a cluster.
@@ -27,6 +34,8 @@ pub struct Quotas {
     full: usize,
     /// The lowest position up to which one is counted, unless all are counted.
     counting_at: Option<PassPosition>,
+    /// The users of apps in ascending order, each with the index of its quota.
+    app_users: Vec<(User, usize)>,
 }
 
 #[derive(Clone, Debug, SchemaRead, SchemaWrite)]
@@ -40,6 +49,12 @@ pub struct Quota {
     /// The use before the current entry; 0 until all keys are counted.
     #[wincode(skip(default_val = 0))]
     settled_bytes: u64,
+    /// The users of the apps whose prefixes it covers.
+    #[wincode(skip)]
+    pub(crate) app_users: Vec<User>,
+    /// What those apps hold beside keys.
+    #[wincode(skip)]
+    pub(crate) app_usage: AppUsage,
 }
 
 /// A quota as of the last batch.
@@ -49,8 +64,10 @@ pub struct QuotaUse {
     pub prefix: Vec<u8>,
     /// The limit.
     pub max_bytes: u64,
-    /// The accounted size of the keys that are counted.
+    /// The accounted size of the keys that are counted, and of all in `app_usage`.
     pub used_bytes: u64,
+    /// What apps hold beside keys, if it is the quota of any.
+    pub app_usage: Option<AppUsage>,
     /// All keys are counted, so the quota is enforced.
     pub is_counted: bool,
 }
@@ -58,7 +75,12 @@ pub struct QuotaUse {
 impl Quotas {
     pub(crate) fn new(all: Vec<Quota>) -> Self {
         let full = all.iter().filter(|quota| quota.is_full()).count();
-        let mut quotas = Self { all, full, ..Self::default() };
+        let mut app_users = Vec::new();
+        for (index, quota) in all.iter().enumerate() {
+            app_users.extend(quota.app_users.iter().map(|user| (*user, index)));
+        }
+        app_users.sort_unstable();
+        let mut quotas = Self { all, full, app_users, ..Self::default() };
         quotas.note_counted(PassPosition::START, &[]);
         quotas
     }
@@ -75,6 +97,33 @@ impl Quotas {
         if !self.all.is_empty() && table < DATABASES {
             let position = PassPosition { table, shard: hasher.shard(key.hash), hash: key.hash };
             self.change(position, key.bytes, sizes());
+        } else if self.has_apps()
+            && table == PARTS
+            && let Some((resource, _, object)) = Resource::of_object_record(key.bytes)
+        {
+            self.change_object(resource, object, sizes());
+        }
+    }
+
+    #[cold]
+    fn change_object(&mut self, resource: Resource, key: &[u8], [before, after]: [u64; 2]) {
+        if let Some(index) = self.place_of(key).filter(|index| self.all[*index].is_of_app()) {
+            self.change_app_usage(index, resource, after.cast_signed() - before.cast_signed());
+        }
+    }
+
+    /// Counts a charge if its user is that of an app with a quota.
+    pub(crate) fn charge(&mut self, (user, resource, difference): Charge) {
+        if let Some(index) = self.index_of_user(user) {
+            self.change_app_usage(index, resource, difference);
+        }
+    }
+
+    fn change_app_usage(&mut self, index: usize, resource: Resource, difference: i64) {
+        let sum = &mut self.all[index].app_usage[resource];
+        *sum = sum.checked_add_signed(difference).expect("T10: the record was counted");
+        if difference != 0 && !self.unsettled.contains(&index) {
+            self.unsettled.push(index);
         }
     }
 
@@ -167,6 +216,24 @@ impl Quotas {
         self.place_of(key).map(|place| &self.all[place]).filter(|quota| quota.is_counted())
     }
 
+    /// The quota of the app whose user this is, if it has one.
+    #[inline]
+    pub(crate) fn of_user(&self, user: User) -> Option<&Quota> {
+        self.index_of_user(user).map(|index| &self.all[index])
+    }
+
+    #[inline]
+    pub(crate) fn index_of_user(&self, user: User) -> Option<usize> {
+        let found = self.app_users.binary_search_by_key(&user, |(user, _)| *user);
+        found.ok().map(|at| self.app_users[at].1)
+    }
+
+    /// Whether any is the quota of an app.
+    #[inline]
+    pub const fn has_apps(&self) -> bool {
+        !self.app_users.is_empty()
+    }
+
     /// Whether there is none.
     #[inline]
     pub const fn is_empty(&self) -> bool {
@@ -203,9 +270,33 @@ impl Quotas {
 }
 
 impl Quota {
-    pub(crate) const fn new(prefix: Vec<u8>, max_bytes: u64) -> Self {
-        let counted_to = PassPosition::START;
-        Self { prefix, max_bytes, counted_to, sums: [0; DATABASES], settled_bytes: 0 }
+    pub(crate) fn new(prefix: Vec<u8>, max_bytes: u64) -> Self {
+        let (counted_to, sums) = (PassPosition::START, [0; DATABASES]);
+        let (app_users, app_usage) = Default::default();
+        Self { prefix, max_bytes, counted_to, sums, settled_bytes: 0, app_users, app_usage }
+    }
+
+    /// Whether it covers the prefix of an app.
+    pub const fn is_of_app(&self) -> bool {
+        !self.app_users.is_empty()
+    }
+
+    /// Whether its apps may add so many bytes of locks, sessions, waits or subscriptions. These
+    /// have a reserve, so that a page can still connect and delete when keys have filled the quota.
+    pub(crate) fn admits_for_app(&self, bytes: u64) -> bool {
+        !self.is_counted()
+            || self.used_bytes() + bytes <= self.max_bytes
+            || self.app_usage.reserved() + bytes <= self.max_bytes / APP_RESERVE_SHARE
+    }
+
+    /// The bytes that its apps may have of each resource that can be dropped at any time.
+    pub(crate) const fn cache_bytes_max(&self) -> u64 {
+        self.max_bytes / APP_CACHE_SHARE
+    }
+
+    /// By how many bytes such a resource would exceed that with `added` more.
+    pub(crate) fn cache_excess(&self, resource: Resource, added: u64) -> u64 {
+        (self.app_usage[resource] + added).saturating_sub(self.cache_bytes_max())
     }
 
     pub fn prefix(&self) -> &[u8] {
@@ -231,12 +322,13 @@ impl Quota {
             prefix: self.prefix.clone(),
             max_bytes: self.max_bytes,
             used_bytes: self.used_bytes(),
+            app_usage: self.is_of_app().then_some(self.app_usage),
             is_counted: self.is_counted(),
         }
     }
 
     fn used_bytes(&self) -> u64 {
-        self.sums.iter().sum()
+        self.sums.iter().sum::<u64>() + self.app_usage.total()
     }
 
     fn is_counted(&self) -> bool {
@@ -274,17 +366,11 @@ impl QuotaUse {
     pub fn refusal(&self) -> String {
         refusal(&self.prefix, self.max_bytes, self.used_bytes >= self.max_bytes)
     }
-
-    /// The prefix for people.
-    #[must_use]
-    pub fn shown_prefix(&self) -> String {
-        shown_prefix(&self.prefix)
-    }
 }
 
-/// A prefix as it is if it is printable UTF-8, and otherwise with escapes.
-#[must_use]
-pub fn shown_prefix(prefix: &[u8]) -> String {
+/// A prefix as it is if it is printable UTF-8, and otherwise with escapes. This is for replies,
+/// which must never change.
+pub(crate) fn shown_prefix(prefix: &[u8]) -> String {
     match str::from_utf8(prefix) {
         Ok(text) if !text.contains(char::is_control) => text.to_owned(),
         _ => prefix.escape_ascii().to_string(),

@@ -122,6 +122,8 @@ fn subscribe<'n>(
     let caller = subscriber(step)?;
     room::admit_for_client(step.scope, names.clone().map(<[u8]>::len).sum())?;
     step.scope.state().clients.topics.admit(step.scope.tenant(), topic, names.clone())?;
+    let state = step.scope.state_mut();
+    state.admit_app(state.user, || names.clone().map(subscriptions::accounted_bytes).sum())?;
     group_confirmations(step, names.len());
     for name in names {
         let counts = subscriptions::subscribe(step.scope, caller, topic, name);

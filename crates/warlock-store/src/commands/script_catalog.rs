@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use warlock_data::base::limits::{CATALOG_SHARE, COMPOUND_SOURCE_LENGTH, PARTS};
+use warlock_keyspace::features::apps::scripts::SCRIPTS;
 use warlock_keyspace::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::shared::Shared;
@@ -150,7 +151,7 @@ impl Stored {
             ScriptName::Sha => scripting::parse_sha(word)?,
             ScriptName::Function => return Self::of_function(scope, word),
         };
-        scope.try_lock(scope.key(scripting::SCRIPTS)).ok()?;
+        scope.try_lock(scope.key(SCRIPTS)).ok()?;
         let look = |source: &[u8]| (source.len(), scripting::parse_flags(source));
         let (length, flags) = scripting::with_source(scope, sha, look).ok()??;
         Some(Self { sha, length, flags: flags.ok()?, function: None })

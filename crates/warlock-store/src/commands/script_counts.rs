@@ -3,11 +3,11 @@
 use warlock_data::base::limits::PARTS;
 use warlock_data::value::hash::Hash;
 use warlock_data::value::item::Item;
+use warlock_keyspace::features::apps::scripts::SCRIPTS;
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::shared::Shared;
 
 use super::functions::{FUNCTIONS, LIBRARIES};
-use super::scripting::SCRIPTS;
 
 /// The scripts and functions that a cluster knows.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

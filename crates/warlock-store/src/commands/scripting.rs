@@ -10,6 +10,7 @@ use warlock_data::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENG
 use warlock_data::value::hash::Hash;
 use warlock_data::value::sorted::SortedSet;
 use warlock_errors::texts::script;
+use warlock_keyspace::features::apps::scripts::{self as owners, EVALUATED, SCRIPTS};
 use warlock_keyspace::features::scripts::{Flags, Invocation, sha1_hex};
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_lua::Chunk;
@@ -166,6 +167,7 @@ fn script(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
             let mut args = step.args(2);
             let _ = args.takes("ASYNC") || args.takes("SYNC");
             args.end().map_err(|_| "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
+            step.scope.within(PARTS, owners::disown_all)?;
             forget(step.scope, [SCRIPTS, EVALUATED]);
             host.forget_compiled();
             step.reply.simple("OK");
@@ -205,6 +207,11 @@ fn compile(host: &mut dyn Host, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> 
 fn keep(scope: &mut Scope<'_>, sha: Sha, source: &[u8], is_loaded: bool) -> Outcome {
     let (scripts, evaluated) = (scope.key(SCRIPTS), scope.key(EVALUATED));
     let is_new = with_source(scope, sha, |_| ())?.is_none();
+    if is_loaded {
+        owners::disown(scope, &sha.0)?;
+    } else if is_new && !owners::admit(scope, &sha.0, source.len())? {
+        return Ok(());
+    }
     if is_new {
         scope.edit(scripts, |scripts: &mut Hash<'_>| Ok(scripts.put(&sha.0, source)))?;
     } else if !is_loaded {
@@ -219,10 +226,9 @@ fn keep(scope: &mut Scope<'_>, sha: Sha, source: &[u8], is_loaded: bool) -> Outc
         let oldest = ages.iter_from(0).next().filter(|_| ages.len() > EVALUATED_KEPT);
         Ok(oldest.map(|(sha, _)| sha.to_vec()).filter(|sha| ages.remove(sha)))
     })?;
-    match oldest {
-        Some(sha) => scope.edit(scripts, |scripts: &mut Hash<'_>| Ok(_ = scripts.remove(&sha))),
-        None => Ok(()),
-    }
+    let Some(sha) = oldest else { return Ok(()) };
+    scope.edit(scripts, |scripts: &mut Hash<'_>| Ok(scripts.remove(&sha)))?;
+    owners::disown(scope, &sha)
 }
 
 pub(super) fn forget(scope: &mut Scope<'_>, keys: [&[u8]; 2]) {
@@ -310,7 +316,3 @@ const UNKNOWN: CommandError =
 
 /// What errors call the source of a script.
 pub(super) const CHUNK: &str = "user_script";
-
-/// Keys of the hidden database.
-pub(super) const SCRIPTS: &[u8] = b"SCRIPTS";
-const EVALUATED: &[u8] = b"EVALUATED";

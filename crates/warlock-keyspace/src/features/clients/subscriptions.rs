@@ -10,6 +10,7 @@ use warlock_data::log::entry::Caller;
 use warlock_resp::mutant;
 
 use super::{enter, put_record, tell};
+use crate::keyspace::app_usage::Resource;
 use crate::keyspace::clients::topics::{Topic, encode_user};
 use crate::keyspace::clients::{Client, SUBSCRIPTION};
 use crate::keyspace::events::Event;
@@ -37,6 +38,9 @@ pub fn subscribe(scope: &mut Scope<'_>, caller: Caller, topic: Topic, name: &[u8
     let client = enter(scope, caller);
     let (is_own, user) = (scope.state().clients.is_own(client), scope.state().user);
     scope.state_mut().keep_subscription(client, topic, name);
+    discharge(scope.state_mut(), client, topic, name);
+    let bytes = || accounted_bytes(name).cast_signed();
+    scope.state_mut().charge_app(user, Resource::Subscriptions, bytes);
     if scope.state_mut().clients.topics.insert((client, user), topic, name, is_own) {
         put_record(scope, &key(client, topic, name), Some(&encode_user(user)));
     }
@@ -79,8 +83,23 @@ pub fn dismiss(scope: &mut Scope<'_>, client: Client, reason: &'static str) {
 fn end_subscription(scope: &mut Scope<'_>, client: Client, topic: Topic, name: &[u8]) {
     let is_own = scope.state().clients.is_own(client);
     scope.state_mut().keep_subscription(client, topic, name);
+    discharge(scope.state_mut(), client, topic, name);
     if scope.state_mut().clients.topics.remove(client, topic, name, is_own) {
         put_record(scope, &key(client, topic, name), None);
+    }
+}
+
+/// What a subscription counts as in the quota of an app: its record, and its entries in the index.
+pub const fn accounted_bytes(name: &[u8]) -> u64 {
+    256 + 2 * name.len() as u64
+}
+
+/// Takes a subscription out of the quota of its user, if the client has it.
+fn discharge(state: &mut State, client: Client, topic: Topic, name: &[u8]) {
+    if state.quotas.has_apps()
+        && let Some(user) = state.clients.topics.user(client, topic, name)
+    {
+        state.charge_app(user, Resource::Subscriptions, || -accounted_bytes(name).cast_signed());
     }
 }
 

@@ -15,6 +15,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::Locks;
 use super::records::{encoded, number_in, number_of, numbered};
+use crate::keyspace::app_usage::Resource;
 use crate::keyspace::locks::holdings::{HoldingChange, KeptReplies};
 
 /// What a session has used, and keeps.
@@ -104,12 +105,13 @@ impl Calls<'_, '_> {
         let oldest_ms =
             self.locks.scope.state().lock_holdings.kept(id).map_or(now_ms, |it| it.oldest_ms);
         let kept = KeptReplies { user, oldest_ms, bytes: usage.bytes };
-        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Kept(id, Some(kept)));
+        self.note_kept(id, Some(kept));
         let mut total = self.kept_bytes()? + charge;
         while usage.count > KEPT_PER_SESSION || usage.bytes > KEPT_BYTES_PER_SESSION {
             total -= self.drop_oldest(id, &mut usage)?;
         }
         self.put_usage(id, &usage);
+        total -= self.trim_app((id, user), 2 * charge)?;
         // A limit that was lowered is reached over many calls, so that none of them takes long.
         let goal = self.kept_bytes_max().max(total.saturating_sub(2 * charge));
         while total > goal
@@ -121,6 +123,34 @@ impl Calls<'_, '_> {
         }
         self.put_kept_bytes(total);
         Ok(())
+    }
+
+    /// Drops about `most` bytes of the replies of an app that keeps more than its share. The newest
+    /// reply of the session `current` stays. Returns the bytes that were dropped.
+    fn trim_app(&mut self, (current, user): (u64, User), most: u64) -> Outcome<u64> {
+        let Some(quota) = self.locks.scope.state().quotas.of_user(user) else { return Ok(0) };
+        let (excess, mut dropped) = (quota.cache_excess(Resource::Replies, 0).min(most), 0);
+        while dropped < excess {
+            let has_older = self.usage(current)?.is_some_and(|usage| usage.count > 1);
+            let holdings = &self.locks.scope.state().lock_holdings;
+            let oldest = holdings.keeping_sessions(user).find(|id| *id != current || has_older);
+            let Some(id) = oldest else { break };
+            let mut usage = self.usage(id)?.expect("a session that keeps replies has calls");
+            dropped += self.drop_oldest(id, &mut usage)?;
+            self.put_usage(id, &usage);
+        }
+        Ok(dropped)
+    }
+
+    /// Records what a session keeps from now on.
+    fn note_kept(&mut self, id: u64, new: Option<KeptReplies>) {
+        let state = self.locks.scope.state_mut();
+        let old = state.lock_holdings.kept(id);
+        if let Some(KeptReplies { user, .. }) = new.or(old) {
+            let [before, after] = [old, new].map(|it| it.map_or(0, |it| it.bytes.cast_signed()));
+            state.charge_app(user, Resource::Replies, || after - before);
+        }
+        state.change_lock_holdings(HoldingChange::Kept(id, new));
     }
 
     /// The session that loses its oldest reply. The newest reply of the session `current` stays.
@@ -154,7 +184,7 @@ impl Calls<'_, '_> {
         for kind in [CALLS, KEPT] {
             self.locks.records().remove(&numbered(kind, id));
         }
-        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Kept(id, None));
+        self.note_kept(id, None);
         self.locks.add_work(usage.bytes / FREED_BYTES);
         let total = self.kept_bytes()? - usage.bytes;
         self.put_kept_bytes(total);
@@ -173,7 +203,7 @@ impl Calls<'_, '_> {
         let kept = self.locks.scope.state().lock_holdings.kept(id).zip(next_ms);
         let kept =
             kept.map(|(old, oldest_ms)| KeptReplies { oldest_ms, bytes: usage.bytes, ..old });
-        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Kept(id, kept));
+        self.note_kept(id, kept);
         self.locks
             .records()
             .rank(&[OLDEST], &id.to_be_bytes(), next_ms.map(|ms| ms as f64))

@@ -10,6 +10,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::Locks;
 use super::records::{encoded_with_user, numbered, user_in};
+use crate::keyspace::app_usage::Resource;
 use crate::keyspace::clients::Client;
 use crate::keyspace::locks::deadlines::Lease;
 use crate::keyspace::locks::holdings::{HoldingChange, PermitClaim};
@@ -54,6 +55,14 @@ impl Claim {
         let mut claim: Self = wincode::deserialize_from(&mut bytes).ok()?;
         claim.user = user_in(bytes)?;
         Some(claim)
+    }
+
+    /// What it counts as in the quota of an app: its record, and its entries in queues and indexes.
+    /// A queue may store an owner twice.
+    pub(super) fn accounted_bytes(&self) -> u64 {
+        let names = self.names.iter().map(|name| NAME_BYTES + 2 * (name.len() + self.owner.len()));
+        let channel = self.channel.as_ref().map_or(0, Vec::len);
+        (CLAIM_BYTES + self.owner.len() + channel + names.sum::<usize>()) as u64
     }
 
     /// Whether it is for a permit of a semaphore.
@@ -171,6 +180,8 @@ impl Claims<'_, '_> {
         }
         let state = self.locks.scope.state_mut();
         state.change_lock_holdings(HoldingChange::Claims(claim.user, difference));
+        let bytes = || difference * claim.accounted_bytes().cast_signed();
+        state.charge_app(claim.user, Resource::Locks, bytes);
         if claim.missing.is_some() {
             state.change_lock_holdings(HoldingChange::Queued(claim.user, difference));
         }
@@ -195,6 +206,10 @@ impl Claims<'_, '_> {
         claim.session.map_or(Ok(()), |id| self.locks.sessions().list_claim(id, number, is_entered))
     }
 }
+
+/// What a claim, and each of its names, takes beside the words in it.
+const CLAIM_BYTES: usize = 256;
+const NAME_BYTES: usize = 128;
 
 /// Kinds of items.
 pub(super) const CLAIM: u8 = b'R';

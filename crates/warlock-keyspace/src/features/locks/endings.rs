@@ -7,13 +7,16 @@
 //! Endings are spread over a fixed number of buckets. A full bucket forgets its oldest ending, and
 //! then refuses every request that is older than that. Buckets expire by themselves, so they are
 //! kept with the parts of long commands, under `e` and their number.
+//!
+//! The locks of apps have a few buckets of their own, so visitors cannot fill the others (T10).
 
 use std::borrow::Cow;
 
+use warlock_data::access::APP_PREFIX;
 use warlock_data::base::deadline::{Deadline, MICROSECONDS};
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{
-    ENDING_BUCKETS, ENDING_KEPT_MS, ENDINGS_PER_BUCKET, LATE_MS_MIN, PARTS,
+    APP_ENDING_BUCKETS, ENDING_BUCKETS, ENDING_KEPT_MS, ENDINGS_PER_BUCKET, LATE_MS_MIN, PARTS,
 };
 use warlock_data::base::placement::Key;
 use warlock_data::base::version::Feature;
@@ -25,6 +28,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
 use super::{Claim, Locks, WHOLE};
 use crate::keyspace::clients::Client;
+use crate::keyspace::quotas::Quota;
 use crate::keyspace::scope::Scope;
 
 const KEPT_US: u64 = ENDING_KEPT_MS * MICROSECONDS;
@@ -128,7 +132,14 @@ impl Endings<'_, '_> {
         if !self.locks.has(Feature::LockEndings) {
             return Ok(());
         }
-        let (key, request) = self.place_of_ending(name, owner);
+        let (mut key, request) = self.place_of_ending(name, owner);
+        let quotas = &self.locks.scope.state().quotas;
+        if quotas.has_apps()
+            && self.may_be_of_app(name)
+            && quotas.of(name).is_some_and(Quota::is_of_app)
+        {
+            key = key_for_apps(key);
+        }
         let (new, moment) =
             (Ending { request, time_us, by: by.map_or(0, hash_of) }, self.locks.scope.moment);
         let deadline = Deadline::new(moment.log_ms() + ENDING_KEPT_MS + 1, false);
@@ -156,11 +167,19 @@ impl Endings<'_, '_> {
         for name in &claim.names {
             let (key, request) = self.place_of_ending(name, &claim.owner);
             let has_ended = |it: Bucket<'_>| it.has_ended(request, arrival.log_time_us, from);
-            if self.locks.scope.within(PARTS, |it| bucket(it, it.key(&key)).map(has_ended))? {
-                return Err(LATE);
+            // The name may have gained or lost the quota of an app since the ending.
+            for key in [key].into_iter().chain(self.may_be_of_app(name).then(|| key_for_apps(key)))
+            {
+                if self.locks.scope.within(PARTS, |it| bucket(it, it.key(&key)).map(has_ended))? {
+                    return Err(LATE);
+                }
             }
         }
         Ok(())
+    }
+
+    fn may_be_of_app(&self, name: &[u8]) -> bool {
+        name.starts_with(APP_PREFIX.as_bytes()) && self.locks.has(Feature::AppQuotas)
     }
 
     /// How the current entry has arrived, if it says so, and from whom.
@@ -177,6 +196,13 @@ impl Endings<'_, '_> {
         let [high, low] = (u16::from_le_bytes([first, second]) % ENDING_BUCKETS).to_be_bytes();
         ([ENDINGS, high, low], u64::from_le_bytes(request))
     }
+}
+
+/// The key of the bucket that the locks of apps use in place of this one.
+const fn key_for_apps([kind, high, low]: [u8; 3]) -> [u8; 3] {
+    let number = ENDING_BUCKETS + u16::from_be_bytes([high, low]) % APP_ENDING_BUCKETS;
+    let [high, low] = number.to_be_bytes();
+    [kind, high, low]
 }
 
 fn hash_of(client: Client) -> u64 {

@@ -13,6 +13,7 @@ use super::queues::Place;
 use super::{Claim, Locks, NO_SESSION, WHOLE, Word};
 use crate::features::room::{self, Threshold};
 use crate::keyspace::Keyspace;
+use crate::keyspace::app_usage::Resource;
 use crate::keyspace::locks::changes::HoldEnd;
 use crate::keyspace::reserve::Need;
 
@@ -60,6 +61,7 @@ impl Grants<'_, '_> {
         }
         if let [name] = &claim.names[..]
             && let Some(name) = self.locks.queues().free(name)?
+            && self.require_quota(claim).is_ok()
             && self.require_memory().is_ok()
         {
             // Most locks are free, and then there is no earlier claim to look at.
@@ -180,6 +182,7 @@ impl Grants<'_, '_> {
             self.locks.endings().note(&claim.names[0], &claim.owner)?;
             return Ok(Acquired::Nothing);
         }
+        self.require_quota(claim)?;
         if are_tries_free {
             self.require_memory()?;
         }
@@ -205,13 +208,14 @@ impl Grants<'_, '_> {
             return Err(OTHER_TERMS);
         }
         self.locks.endings().refuse_if_late(new)?;
+        if old.missing.is_some_and(|missing| missing > 0) && !may_wait {
+            return Ok(Acquired::Nothing);
+        }
+        self.charge_channel(&old, new)?;
         if old.missing.is_none() {
             old.channel = new.channel.take();
             self.extend(number, &mut old, new.ttl_ms.unwrap_or(0))?;
             return Ok(Acquired::Token(number));
-        }
-        if old.missing != Some(0) && !may_wait {
-            return Ok(Acquired::Nothing);
         }
         self.locks.notices().call(old.client.filter(|client| Some(*client) != new.client));
         (new.missing, new.since_ms, new.user) = (old.missing, old.since_ms, old.user);
@@ -220,6 +224,22 @@ impl Grants<'_, '_> {
             return self.hand_over(number, new).map(Acquired::Token);
         }
         self.locks.claims().replace(number, old.deadline_ms, new).map(|()| Acquired::Waits(number))
+    }
+
+    /// A repeated request replaces the channel of its claim. Only a longer one needs room.
+    fn charge_channel(&mut self, old: &Claim, new: &Claim) -> Outcome {
+        let [before, after] = [old, new].map(|it| it.channel.as_ref().map_or(0, Vec::len) as u64);
+        let state = self.locks.scope.state_mut();
+        if after > before {
+            state.admit_app(old.user, || after - before)?;
+        }
+        state.charge_app(old.user, Resource::Locks, || after.cast_signed() - before.cast_signed());
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn require_quota(&mut self, claim: &Claim) -> Result<(), String> {
+        self.locks.scope.state_mut().admit_app(claim.user, || claim.accounted_bytes())
     }
 
     /// The command lacks the flag `denyoom`, because a repeated claim needs no room.
@@ -270,8 +290,8 @@ impl Grants<'_, '_> {
         Ok(())
     }
 
-    /// Has a claim that waits be over, and leaves its removal to expiry.
-    fn mark_over(&mut self, number: u64, claim: Claim) -> Outcome {
+    /// Has a claim be over, and leaves its removal to expiry.
+    pub(super) fn mark_over(&mut self, number: u64, claim: Claim) -> Outcome {
         let old_ms = claim.deadline_ms;
         let claim = Claim { deadline_ms: Some(0), client: None, ..claim };
         self.locks.claims().replace(number, old_ms, &claim)

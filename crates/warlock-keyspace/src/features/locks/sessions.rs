@@ -12,6 +12,7 @@ use wincode::{SchemaRead, SchemaWrite};
 use super::Locks;
 use super::records::{Encoded, encoded_with_user, numbered, user_in};
 use crate::features::etcd::leases;
+use crate::keyspace::app_usage::Resource;
 use crate::keyspace::locks::deadlines::Lease;
 use crate::keyspace::locks::holdings::HoldingChange;
 use crate::keyspace::pending::{Area, Name};
@@ -36,6 +37,11 @@ impl Session {
         let mut session: Self = wincode::deserialize_from(&mut bytes).ok()?;
         session.user = user_in(bytes)?;
         Some(session)
+    }
+
+    /// What a session with this name counts as in the quota of an app.
+    pub(super) const fn accounted_bytes(name: &[u8]) -> u64 {
+        SESSION_BYTES + name.len() as u64
     }
 
     /// The log time from which a batch removes it, or continues that.
@@ -108,6 +114,9 @@ impl Sessions<'_, '_> {
 
     /// Begins a session; returns its number.
     pub fn open(&mut self, name: &[u8], ttl_ms: u64, user: User) -> Outcome<u64> {
+        let (state, bytes) = (self.locks.scope.state_mut(), Session::accounted_bytes(name));
+        state.admit_app(user, || bytes)?;
+        state.charge_app(user, Resource::Sessions, || bytes.cast_signed());
         let (id, since_ms) = (self.locks.counters().next_number(), self.now_ms());
         self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Sessions(user, 1));
         self.index(id, true)?;
@@ -180,7 +189,10 @@ impl Sessions<'_, '_> {
     pub(super) fn remove(&mut self, id: u64, session: &Session) -> Outcome {
         self.locks.records().remove(&numbered(SESSION, id));
         let change = HoldingChange::Sessions(session.user, -1);
-        self.locks.scope.state_mut().change_lock_holdings(change);
+        let state = self.locks.scope.state_mut();
+        state.change_lock_holdings(change);
+        let bytes = || -Session::accounted_bytes(&session.name).cast_signed();
+        state.charge_app(session.user, Resource::Sessions, bytes);
         self.index(id, false)?;
         self.locks.calls().forget(id)?;
         self.locks.deadlines().change(Lease::Session(id), Some(session.due_ms()), None)
@@ -226,6 +238,9 @@ impl Sessions<'_, '_> {
         self.locks.scope.moment.log_ms()
     }
 }
+
+/// What a session takes beside its name, with the items that list its claims and replies.
+const SESSION_BYTES: u64 = 512;
 
 /// Kinds of items.
 pub const SESSION: u8 = b'S';

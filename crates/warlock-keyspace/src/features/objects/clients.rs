@@ -45,6 +45,16 @@ impl Clients {
         self.fields(SERIAL).map(|(tag, _)| tag)
     }
 
+    /// Whether every client belongs to a user who `fits`.
+    pub(crate) fn are_all_of(&self, fits: impl Fn(User) -> bool) -> bool {
+        let user_in = |value: &[u8]| {
+            let number = u64::from_be_bytes(split_number(value)?.1.try_into().ok()?);
+            number.try_into().ok().map(User)
+        };
+        let mut fields = self.0.iter().flat_map(Hash::iter);
+        fields.all(|(field, value)| field[0] != SERIAL || user_in(value).is_some_and(&fits))
+    }
+
     /// The early removals, each with its member.
     pub fn removals(&self) -> impl Iterator<Item = (Tag, &[u8])> {
         self.fields(REMOVAL)

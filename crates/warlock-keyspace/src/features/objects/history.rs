@@ -16,6 +16,8 @@ use warlock_data::value::tags::{ClientId, Operation};
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::record_name;
+use crate::keyspace::app_usage::Resource;
+use crate::keyspace::quotas::Quota;
 use crate::keyspace::records::OBJECT_HISTORY_PREFIX;
 use crate::keyspace::scope::Scope;
 
@@ -93,6 +95,13 @@ pub(super) fn append(
         return;
     }
     let name = record_name(scope, OBJECT_HISTORY_PREFIX, key);
+    let added = (name.len() + entry.len()) as u64;
+    let exceeds =
+        |it: &Quota| it.is_of_app() && it.cache_excess(Resource::ObjectHistories, added) > 0;
+    if scope.state().quotas.of(key.bytes).is_some_and(exceeds) {
+        // Without this entry, no reader can use the earlier ones.
+        return scope.within(PARTS, |scope| _ = scope.remove(scope.key(&name)));
+    }
     scope.within(PARTS, |scope| {
         let (key, kept_ms) = (scope.key(&name), scope.moment.log_ms() + OBJECT_HISTORY_MS);
         let edit = |entries: &mut List<'_>| {

@@ -114,6 +114,16 @@ impl LockHoldings {
         self.kept_by_age.range((user, 0, 0)..).next().map(|(.., id)| *id)
     }
 
+    /// The sessions of `user` that keep replies, by the age of their oldest one.
+    pub(crate) fn keeping_sessions(&self, user: User) -> impl Iterator<Item = u64> {
+        self.kept_by_age.range((user, 0, 0)..=(user, u64::MAX, u64::MAX)).map(|(.., id)| *id)
+    }
+
+    /// Whether `user` has any claim or session.
+    pub(crate) fn has_any(&self, user: User) -> bool {
+        self.claims.of(user) + self.sessions.of(user) > 0
+    }
+
     /// Whether `user` has more than half of all claims and sessions.
     pub(crate) fn has_most(&self, user: User) -> bool {
         let Self { claims, sessions, .. } = self;

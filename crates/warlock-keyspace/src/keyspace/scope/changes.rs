@@ -298,6 +298,9 @@ impl Scope<'_> {
         for change in undo.lock_holdings.into_iter().rev() {
             self.state_mut().lock_holdings.apply(change);
         }
+        for charge in undo.app_charges.into_iter().rev() {
+            self.state_mut().quotas.charge(charge);
+        }
         for change in undo.lock_deadlines.into_iter().rev() {
             self.state_mut().lock_deadlines.apply(change);
         }

@@ -9,13 +9,13 @@ use warlock_store::{Directive, NAME_LENGTH, QuotaUse, Stop, Transaction};
 use super::{BILLING, REPORTS, assert_no_room, assert_taken, flood, shared, shared_at, text};
 use crate::trio::Trio;
 
-fn limit(trio: &mut Trio, prefix: &str, max_bytes: Option<u64>) -> String {
+pub(super) fn limit(trio: &mut Trio, prefix: &str, max_bytes: Option<u64>) -> String {
     let change = Change::Quota { prefix: prefix.into(), max_bytes };
     trio.direct(10, Directive::Admin(&Act::of_node("", vec![change]).encode()))
 }
 
 /// The first quota, which must be the same on all replicas and equal a recount.
-fn quota(trio: &Trio) -> QuotaUse {
+pub(super) fn quota(trio: &Trio) -> QuotaUse {
     trio.replicas.iter().for_each(|replica| replica.applier.assert_counts());
     let [mut first, others @ ..] = trio.replicas.each_ref().map(|it| it.reader.quotas());
     assert!(others.iter().all(|other| *other == first));

@@ -1,10 +1,10 @@
 //! `WARLOCK QUOTA`: limits the size of the keys with a prefix.
 
 use serde_json::json;
+use warlock_resp::text::decode;
 use warlock_resp::units::parse_size;
 use warlock_store::access::Change;
 use warlock_store::limits::QUOTA_PREFIX_MAX;
-use warlock_store::shown_prefix;
 
 use crate::client::commands::call::{Call, Outcome};
 
@@ -23,20 +23,24 @@ pub(super) fn quota(call: &mut Call<'_>) -> Outcome {
         return Err(format!("ERR a prefix has at most {QUOTA_PREFIX_MAX} bytes").into());
     }
     let text = match max_bytes {
-        Some(bytes) => format!("WARLOCK QUOTA SET {} {bytes}", shown_prefix(prefix)),
-        None => format!("WARLOCK QUOTA DEL {}", shown_prefix(prefix)),
+        Some(bytes) => format!("WARLOCK QUOTA SET {} {bytes}", decode(prefix)),
+        None => format!("WARLOCK QUOTA DEL {}", decode(prefix)),
     };
     call.act(text, vec![Change::Quota { prefix: prefix.to_vec(), max_bytes }])
 }
 
 fn list(call: &mut Call<'_>) -> Outcome {
     let quotas = call.node.shared.store.quotas().into_iter().map(|quota| {
-        json!({
-            "prefix": quota.shown_prefix(),
+        let mut listed = json!({
+            "prefix": decode(&quota.prefix),
             "max_bytes": quota.max_bytes,
             "used_bytes": quota.used_bytes,
             "counted": quota.is_counted,
-        })
+        });
+        if let Some(usage) = quota.app_usage {
+            listed["app_bytes"] = usage.named().collect();
+        }
+        listed
     });
     call.bulk(json!({ "quotas": Vec::from_iter(quotas) }).to_string())
 }
