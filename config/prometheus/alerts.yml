@@ -215,7 +215,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has no recent backup"
-          description: No node has served a whole backup for 2 days.
+          description: No backup has succeeded for 2 days.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocknorecentbackup
 
       # The window bridges restarts. It also shows the old version for 5m after an upgrade.

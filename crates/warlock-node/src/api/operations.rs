@@ -41,6 +41,8 @@ pub enum Operation {
         /// The first byte of the part.
         offset: u64,
     },
+    /// Count the last snapshot that was read to its end as a backup: its taker has stored it.
+    ConfirmBackup,
 }
 
 /// A membership change as an operator requests it.
@@ -123,7 +125,7 @@ impl Operation {
             | Self::Reset
             | Self::Backup => true,
             // The member that admits a node records that.
-            Self::Join { .. } | Self::Save | Self::BackupPart { .. } => false,
+            Self::Join { .. } | Self::Save | Self::BackupPart { .. } | Self::ConfirmBackup => false,
         }
     }
 }
@@ -205,6 +207,7 @@ fn operation(verb: &[u8], rest: &[&[u8]]) -> Result<Option<Operation>, String> {
             Operation::Join { address: address(at)?, observer: true }
         }
         (b"BACKUP", []) => Operation::Backup,
+        (b"BACKUP", [word]) if word.eq_ignore_ascii_case(b"CONFIRM") => Operation::ConfirmBackup,
         (b"BACKUP", [slot, offset]) => {
             let slot = number(slot).filter(|slot| *slot > 0).map(Slot::new).ok_or(SYNTAX)?;
             Operation::BackupPart { slot, offset: number(offset).ok_or(SYNTAX)? }
@@ -323,6 +326,7 @@ mod tests {
         assert_eq!(parse("WARLOCK BACKUP"), Some(Ok(Operation::Backup)));
         let part = Operation::BackupPart { slot: Slot::new(7), offset: 9 };
         assert_eq!(parse("WARLOCK backup 7 9"), Some(Ok(part)));
+        assert_eq!(parse("WARLOCK BACKUP confirm"), Some(Ok(Operation::ConfirmBackup)));
         let join = Operation::Join { address: "a:1".into(), observer: true };
         assert_eq!(parse("WARLOCK JOIN a:1 OBSERVER"), Some(Ok(join)));
         assert_eq!(parse("SAVE"), Some(Ok(Operation::Save)));

@@ -186,6 +186,10 @@ impl Host {
                     self.snapshots.backups.read_part(now, client, slot, offset)?,
                 ));
             }
+            Operation::ConfirmBackup => {
+                self.snapshots.backups.confirm(&self.shared.counters.activity.last_backup_us)?;
+                return Ok(Some(r#"{"backup":"confirmed"}"#));
+            }
         }
         Ok(None)
     }

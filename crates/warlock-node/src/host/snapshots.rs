@@ -334,8 +334,7 @@ impl Saving<'_> {
                 if let Some((outcome, close)) = self.backups.reply(client, self.node, chunk, holds)
                 {
                     if outcome.is_ok() && close.is_some() {
-                        let last = &self.shared.counters.activity.last_backup_us;
-                        last.fetch_max(self.shared.date_us(now), Ordering::Relaxed);
+                        self.backups.note_sent(self.shared.date_us(now));
                     }
                     answer(client, outcome, out);
                     out.extend(close.map(Effect::Snapshot));

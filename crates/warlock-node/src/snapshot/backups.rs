@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use serde_json::json;
@@ -24,6 +25,8 @@ pub(crate) struct Backups {
     /// Clients that only wait until such a snapshot exists (`SAVE`).
     saving: Vec<(Client, Slot)>,
     downloads: BTreeMap<Client, Download>,
+    /// The date at which a client last got the end of a snapshot.
+    sent_us: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -142,6 +145,23 @@ impl Backups {
             Some(Pending::Part) | None => Ok(bytes),
         };
         Some((outcome, if is_done { self.forget(client) } else { None }))
+    }
+
+    /// Records that a client has got the end of a snapshot. The client may yet fail to store it, or
+    /// want only an export, so this is no backup before [`Self::confirm`].
+    pub(crate) const fn note_sent(&mut self, date_us: u64) {
+        self.sent_us = Some(date_us);
+    }
+
+    /// Makes the last snapshot that was sent the `last_backup_us`. Its date is that of the sending,
+    /// so a repeated confirmation does not make a backup younger.
+    pub(crate) fn confirm(&self, last_backup_us: &AtomicU64) -> Result<(), OperatorError> {
+        let sent_us = self.sent_us.ok_or_else(|| {
+            let message = "this node has sent no backup since its start";
+            OperatorError::refused(ErrorCode::NoBackupSent, message)
+        })?;
+        last_backup_us.fetch_max(sent_us, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Takes the descriptions of the snapshots whose slot `is_judged`, or that have waited enough.

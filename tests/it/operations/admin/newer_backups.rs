@@ -70,6 +70,11 @@ fn newer_files() -> [(&'static str, Vec<u8>); 3] {
 
 /// Starts a stand-in for a node that offers `file` as its backup, and returns its address.
 fn offer(file: &[u8]) -> String {
+    offer_with(file, "+OK\r\n")
+}
+
+/// The same, with this reply to the confirmation of the backup.
+fn offer_with(file: &[u8], confirmed: &'static str) -> String {
     let listener = TcpListener::bind(free_address().unwrap()).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let file = file.to_vec();
@@ -78,7 +83,7 @@ fn offer(file: &[u8]) -> String {
             let file = file.clone();
             thread::spawn(move || {
                 while let Ok(request) = peer.receive() {
-                    let _closed = peer.send_raw(&reply(&text(&request), &file));
+                    let _closed = peer.send_raw(&reply(&text(&request), &file, confirmed));
                 }
             });
         }
@@ -86,7 +91,7 @@ fn offer(file: &[u8]) -> String {
     address
 }
 
-fn reply(request: &str, file: &[u8]) -> Vec<u8> {
+fn reply(request: &str, file: &[u8], confirmed: &str) -> Vec<u8> {
     let bulk = |bytes: &[u8]| [format!("${}\r\n", bytes.len()).as_bytes(), bytes, b"\r\n"].concat();
     let object = |object: Json| bulk(object.to_string().as_bytes());
     match Vec::from_iter(request.trim_matches(['[', ']']).split(' '))[..] {
@@ -96,10 +101,12 @@ fn reply(request: &str, file: &[u8]) -> Vec<u8> {
         }
         ["WARLOCK", "STATUS"] => object(json!({
             "cluster": "released", "view": 1, "master": 1, "nodes": [], "feature_version": FUTURE,
+            "reads": "lease",
         })),
         ["WARLOCK", "BACKUP"] => {
             object(json!({"node": 1, "slot": 5, "bytes": file.len(), "part_bytes": PART_BYTES}))
         }
+        ["WARLOCK", "BACKUP", "CONFIRM"] => confirmed.into(),
         ["WARLOCK", "BACKUP", _, offset] => {
             bulk(file[offset.parse().unwrap()..].chunks(PART_BYTES).next().unwrap())
         }
@@ -141,6 +148,22 @@ fn a_newer_backup_is_saved_with_a_warning() {
 
         assert_ends(&run(&directory, &address, "verify saved"), 1, &warning);
         assert_ends(&run(&directory, &address, "export dump.rdb"), 1, "[backup-too-new]");
+    }
+}
+
+#[test]
+fn a_backup_is_good_although_its_node_takes_no_confirmation() {
+    let [(_, file), ..] = newer_files();
+    for (reply, is_reported) in [
+        ("-ERR syntax error. Try WARLOCK HELP.\r\n", false),
+        ("-REFUSED this node has sent no backup since its start [no-backup-sent]\r\n", true),
+    ] {
+        let directory = TempDir::new().unwrap();
+        let saved = run(&directory, &offer_with(&file, reply), "backup saved");
+        let said = String::from_utf8_lossy(&saved.stderr);
+        assert!(saved.status.success(), "{said}");
+        assert_eq!(said.contains("monitoring may miss it"), is_reported, "{said}");
+        assert_eq!(fs::read(directory.path().join("saved")).unwrap(), file);
     }
 }
 

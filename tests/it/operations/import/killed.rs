@@ -70,10 +70,15 @@ fn a_backup_of_an_unfinished_import_is_reported_and_displaces_no_other() {
         all
     };
     let verify = |file: &Path| run(&["verify", file.to_str().unwrap()]);
+    let date = |node: &Node| node.metric("warlock_last_backup_timestamp_seconds").ok();
+    let counted = || Vec::from_iter(cluster.nodes.iter().map(date));
     assert_eq!(back_up(), 0);
+    let before = counted();
+    assert_eq!(before.iter().flatten().count(), 1);
 
     let follower = level(&cluster, &redis, &[]);
     assert_eq!([back_up(), back_up()], [4, 4]);
+    assert_eq!(counted(), before);
     assert_eq!(run(&["export", "-", "--from", files()[1].to_str().unwrap()]), 4);
     follower.kill();
     cluster.node(2).connect().ok(&["FLUSHALL"]);

@@ -142,7 +142,8 @@ impl Job<'_> {
         source.copy(&offer, parts).await?;
         let written = written.await.map_err(|error| failure(&name, &name, error))?;
         let done = self.finish(&name, partial, written, Some(confirmed))?;
-        Ok(Done { is_of_import: is_of_import || done.is_of_import, ..done })
+        let source = (!self.target.discards()).then_some(source.client);
+        Ok(Done { is_of_import: is_of_import || done.is_of_import, source, ..done })
     }
 
     /// Writes the RDB file of a backup.
@@ -211,7 +212,7 @@ impl Job<'_> {
         }
         let is_stdout = matches!(self.target, Target::Stream { is_stdout: true, .. });
         let name = name.to_owned();
-        Ok(Done { name, written, confirmed, is_stdout, is_partial, is_of_import })
+        Ok(Done { name, written, confirmed, is_stdout, is_partial, is_of_import, source: None })
     }
 }
 

@@ -30,6 +30,7 @@ use warlock_wal::{FsFile, open_backup};
 use self::job::write;
 use self::sending::{AFTER_A_PART, Receiver};
 use self::series::Series;
+use self::source::Source;
 use self::summary::{summary, unverified_records};
 use self::target::unwritten;
 use self::writer::Written;
@@ -64,6 +65,8 @@ struct Done {
     is_partial: bool,
     /// An import had not finished when it was taken.
     is_of_import: bool,
+    /// The node that has sent it, unless it is from a backup or was discarded.
+    source: Option<Client>,
 }
 
 /// Checks a backup, and shows its contents.
@@ -76,12 +79,19 @@ pub(super) fn verify(file: &Path, output: &Output) -> Result<ExitCode, Failure> 
     }
     let (name, written) = (file.to_owned(), Written::Backup(backup));
     let is_of_import = written.has_import_marker();
-    let done =
-        Done { name, written, confirmed: None, is_stdout: false, is_partial: false, is_of_import };
+    let done = Done {
+        name,
+        written,
+        confirmed: None,
+        is_stdout: false,
+        is_partial: false,
+        is_of_import,
+        source: None,
+    };
     Ok(done.show(output, None))
 }
 
-/// Writes a backup into a file, or under a dated name into a directory.
+/// Writes a backup, and confirms it to its node if the exit status is 0.
 pub(super) async fn backup(
     client: &Client,
     login: &Login,
@@ -90,28 +100,47 @@ pub(super) async fn backup(
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let order = Order { name, overwrite, dialect: None, may_lose: false, from: None, keep };
+    let mut source = None;
     let work = async {
-        if order.keep.is_none() && !order.name.is_dir() {
-            return Ok(write(client, login, order, output).await?.show(output, None));
-        }
-        let series = Series::of(client, order.name).await?;
-        let name = series.next_name(SystemTime::now());
-        let mut done = write(client, login, Order { name: &name, ..order }, output).await?;
-        if done.is_of_import && done.name == name {
-            done.name = Series::disqualify(&name).map_err(|error| unwritten(&name, &error))?;
-        }
-        let is_sound = done.confirmed == Some(true)
-            && !done.is_of_import
-            && matches!(done.written, Written::Backup(VerifiedBackup::Records(_)));
-        let deleted = order.keep.filter(|_| is_sound).map(|keep| series.prune(&name, keep));
-        let deleted = deleted.transpose().map_err(|error| {
-            let message =
-                format!("{} is saved, but an older backup stays: {error}", name.display());
-            Failure::new(ErrorCode::FileNotWritable, message)
-        })?;
-        Ok(done.show(output, Some(&deleted.unwrap_or_default())))
+        let (done, deleted) = save(client, login, order, output).await?;
+        let status = done.show(output, deleted.as_deref());
+        source = done.source;
+        Ok(status)
     };
-    supervise("backup", client, output, &Cell::new(false), work).await
+    let status = supervise("backup", client, output, &Cell::new(false), work).await?;
+    // From here on, neither a signal nor the time limit may report that there is no backup.
+    if let Some(client) = source.filter(|_| status == ExitCode::SUCCESS) {
+        Source { client, output }.confirm().await;
+    }
+    Ok(status)
+}
+
+/// Writes a backup into a file, or under a dated name into a directory. For a directory, also
+/// returns the older backups that were deleted.
+async fn save(
+    client: &Client,
+    login: &Login,
+    order: Order<'_>,
+    output: &Output,
+) -> Result<(Done, Option<Vec<PathBuf>>), Failure> {
+    if order.keep.is_none() && !order.name.is_dir() {
+        return Ok((write(client, login, order, output).await?, None));
+    }
+    let series = Series::of(client, order.name).await?;
+    let name = series.next_name(SystemTime::now());
+    let mut done = write(client, login, Order { name: &name, ..order }, output).await?;
+    if done.is_of_import && done.name == name {
+        done.name = Series::disqualify(&name).map_err(|error| unwritten(&name, &error))?;
+    }
+    let is_sound = done.confirmed == Some(true)
+        && !done.is_of_import
+        && matches!(done.written, Written::Backup(VerifiedBackup::Records(_)));
+    let deleted = order.keep.filter(|_| is_sound).map(|keep| series.prune(&name, keep));
+    let deleted = deleted.transpose().map_err(|error| {
+        let message = format!("{} is saved, but an older backup stays: {error}", name.display());
+        Failure::new(ErrorCode::FileNotWritable, message)
+    })?;
+    Ok((done, Some(deleted.unwrap_or_default())))
 }
 
 /// Writes an RDB file, or copies the data into a running server.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Value};
@@ -113,6 +114,20 @@ impl Source<'_> {
             self.output.progress(&format!("n{}: {done} of {all} MiB", offer.node));
         }
         Ok(())
+    }
+
+    /// Tells the node that its backup is stored, so that its metric counts it. The backup is good
+    /// whatever the reply, so a failure is only a warning.
+    pub(super) async fn confirm(&self) {
+        match self.client.call_within(&warlock("BACKUP").arg("CONFIRM"), STALL_MAX).await {
+            Ok(_) => {}
+            // A node of 0.6.0 does not know the argument, and has counted the backup already.
+            Err(Error::Server(reply)) if split_reply(&reply).0 == "ERR" => {}
+            Err(error) => {
+                let message = format!("the backup is saved, but monitoring may miss it: {error}");
+                self.output.remark(&format!("warning: {message}"), &json!({ "warning": message }));
+            }
+        }
     }
 
     async fn offer(&self) -> Result<Offer, Failure> {

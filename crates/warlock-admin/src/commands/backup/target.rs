@@ -58,6 +58,11 @@ impl Target {
         }
         Ok(Self::Stream { file, is_stdout })
     }
+
+    /// Whether it is `/dev/null`, which keeps nothing.
+    pub(super) fn discards(&self) -> bool {
+        matches!(self, Self::Stream { file, .. } if is_null(file))
+    }
 }
 
 /// The name that `path` leads to, which need not exist. Links in `/proc` are not followed: they
