@@ -133,6 +133,8 @@ tests:
       - {series: 'warlock_evicts{job="b", instance="n1"}', values: 1x30}
       - {series: 'warlock_used_bytes{job="b", instance="n1"}', values: 99x30}
       - {series: 'warlock_memory_max_bytes{job="b", instance="n1"}', values: 100x30}
+      - {series: 'warlock_used_bytes{job="no-limit", instance="n1"}', values: 99x30}
+      - {series: 'warlock_memory_max_bytes{job="no-limit", instance="n1"}', values: 0x30}
     promql_expr_test:
       - {eval_time: 9m, expr: *firing, exp_samples: []}
       - eval_time: 15m

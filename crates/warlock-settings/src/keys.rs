@@ -76,7 +76,7 @@ const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
 
 /// The highest limit of the data, in bytes.
-pub(crate) const DATA_MAX: u64 = 64 * 1024 * GIB;
+pub(crate) const DATA_MAX: u64 = warlock_store::Settings::MEMORY_UNLIMITED;
 
 const MEMBERS_EXAMPLE: &str = "\
 1 = \"127.0.0.1:7379\"

@@ -140,6 +140,7 @@ function figures({ node, reports, locks }) {
   const sum = (/** @type {(report: any) => number} */ of) =>
     all.reduce((total, report) => total + of(report), 0);
   const { keys, used_bytes: used, memory_max: most } = reports[node];
+  const limit = most > 0 ? ` of at most ${size(most)}` : ', no limit';
   return tiles([
     [
       'Commands',
@@ -149,7 +150,7 @@ function figures({ node, reports, locks }) {
         'client',
       )} on ${counted(all.length, 'node')}`,
     ],
-    ['Keys', link('#/keys', count(keys)), `${size(used)} of at most ${size(most)}`],
+    ['Keys', link('#/keys', count(keys)), `${size(used)}${limit}`],
     [
       'Locks held',
       locks ? link('#/locks', count(locks.held)) : NONE,

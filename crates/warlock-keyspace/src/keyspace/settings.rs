@@ -70,6 +70,9 @@ impl ClockFreeReads {
 }
 
 impl Settings {
+    /// The `backend.memory_max` of a node without a limit.
+    pub const MEMORY_UNLIMITED: u64 = MEMORY_MAX_MOST;
+
     /// Their names, which are those of Redis where it has the setting.
     pub const NAMES: [&str; 14] = [
         NOTIFIED,
@@ -151,6 +154,13 @@ impl Settings {
     #[must_use]
     pub const fn memory_max(&self) -> Option<u64> {
         self.memory_max
+    }
+
+    /// The limit as clients see it, where `backend.memory_max` is `of_node`. A node without a limit
+    /// works with the largest one, which is also what the log and the state have.
+    #[must_use]
+    pub fn memory_limit(&self, of_node: u64) -> Option<u64> {
+        self.memory_max.or((1..Self::MEMORY_UNLIMITED).contains(&of_node).then_some(of_node))
     }
 
     /// The milliseconds of the master lease that an operator has set for the cluster.

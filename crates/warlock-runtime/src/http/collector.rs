@@ -227,14 +227,15 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let expiring: u64 = statistics.databases.iter().map(|it| it.expiring).sum();
     out.gauge("keys_with_expiry", "Keys with a TTL", expiring)?;
     out.gauge("used_bytes", "Bytes of keys and values, with their overhead", store.used_bytes())?;
-    out.gauge("memory_max_bytes", "Bytes that the data may take", shared.memory_max())?;
+    let help = "Bytes that the data may take, or 0 if there is no limit";
+    out.gauge("memory_max_bytes", help, shared.memory_limit().unwrap_or(0))?;
     let evicts = store.settings().get("maxmemory-policy") != "noeviction";
     out.gauge("evicts", "1 if maxmemory-policy evicts keys at that limit", evicts)?;
     let help = "1 while writes that need room are refused, because disks or memory are full";
     out.gauge("writes_refused", help, shared.lacks_room.load(Ordering::Relaxed))?;
     if let backup_us @ 1.. = read(&shared.counters.activity.last_backup_us) {
         let help =
-            "When this node last served a whole backup. Absent until it has, since its start";
+            "When this node sent the last backup that its taker confirmed. Absent after a start";
         let date = Duration::from_micros(backup_us).as_secs_f64();
         out.seconds("last_backup_timestamp_seconds", help, date)?;
     }

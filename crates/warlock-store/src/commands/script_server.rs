@@ -9,6 +9,7 @@ use std::fmt::{Display, Write as _};
 
 use warlock_data::base::limits::{DESCRIPTION_WORK, ELEMENT_BYTES, HEAVY_EXCHANGE_WORK};
 use warlock_data::base::number::human;
+use warlock_data::base::version::Feature;
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{Request, decimal, mutant};
 
@@ -101,7 +102,11 @@ fn server(scope: &mut Scope<'_>, page: &mut String) {
 
 fn memory(scope: &mut Scope<'_>, page: &mut String) {
     let state = scope.state();
-    let (used, most) = (state.stats.used_bytes, state.memory_max.unwrap_or(0));
+    let limit = match scope.shared.has(Feature::UnlimitedMemory) {
+        true => state.settings.memory_limit(state.master_memory_max.unwrap_or(0)),
+        false => state.memory_max,
+    };
+    let (used, most) = (state.stats.used_bytes, limit.unwrap_or(0));
     for (name, bytes) in [("used_memory", used), ("maxmemory", most)] {
         line(page, name, bytes);
         line(page, &format!("{name}_human"), human(bytes));

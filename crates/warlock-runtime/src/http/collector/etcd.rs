@@ -73,8 +73,10 @@ impl Collector for EtcdCollector {
             ("server_leader_changes_seen", "Changes of the master", &activity.etcd.master_changes),
             ("server_proposals_failed", "Proposals that timed out", &counters.proposals_unknown),
         ])?;
-        let help = "Bytes that the data may take";
-        out.gauge("server_quota_backend_bytes", help, shared.memory_max())?;
+        // The alert rules of etcd divide by the quota, so 0 would fire them.
+        if let Some(limit) = shared.memory_limit() {
+            out.gauge("server_quota_backend_bytes", "Bytes that the data may take", limit)?;
+        }
         for name in ["mvcc_db_total_size_in_bytes", "mvcc_db_total_size_in_use_in_bytes"] {
             out.gauge(name, "Bytes of all data, with Redis keys", shared.store.used_bytes())?;
         }

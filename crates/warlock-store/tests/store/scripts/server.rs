@@ -44,6 +44,20 @@ fn a_script_reads_the_replicated_state_from_info() {
 }
 
 #[test]
+fn info_shows_no_limit_as_0_from_feature_version_7() {
+    let mut replica = Replica::new(crate::small());
+    let assert_shown = |replica: &mut Replica, bytes: u64| {
+        let info = call(replica, "INFO memory");
+        assert!(info.contains(&format!("\r\nmaxmemory:{bytes}\r\n")), "{info}");
+    };
+    replica.applier.request_feature_version(6);
+    replica.batch(|applier| applier.limit_memory(&(64_u64 << 40).to_le_bytes()));
+    assert_shown(&mut replica, 70_368_744_177_664);
+    replica.applier.request_feature_version(7);
+    assert_shown(&mut replica, 0);
+}
+
+#[test]
 fn replicas_with_other_back_ends_and_clients_store_the_same_answers() {
     let mut trio = Trio::new();
     trio.ask(11, "SUBSCRIBE news");
