@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use warlock_resp::Value;
+use warlock_resp::text::{decode, escape};
 
 use crate::claims::{Claim, SessionId};
 use crate::client::Client;
@@ -111,7 +112,7 @@ impl LockInfo {
             1 => String::new(),
             count => format!(", as one of {count} holders"),
         };
-        Some(format!("{owner} has held it for {:.1} s{others}", age.as_secs_f64()))
+        Some(format!("{} has held it for {:.1} s{others}", escape(owner), age.as_secs_f64()))
     }
 
     /// Reads the reply to `LOCK.INFO name`.
@@ -130,7 +131,7 @@ impl SessionInfo {
         let mut fields = Fields(FromValue::from_value(reply)?);
         Ok(Self {
             id,
-            name: String::from_utf8_lossy(&fields.take::<Vec<u8>>("name")?).into_owned(),
+            name: decode(&fields.take::<Vec<u8>>("name")?),
             timeout: Duration::from_millis(fields.take("timeout")?),
             age: Duration::from_millis(fields.take("age")?),
             ttl: Duration::from_millis(fields.take("ttl")?),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
+use warlock_resp::text::escape;
 
 use self::hold_limit::HoldLimit;
 pub use self::section::Section;
@@ -142,7 +143,7 @@ impl Lock {
         }
         let obstacle = timeout(OBSTACLE_PATIENCE, self.obstacle()).await.ok().flatten();
         let (name, holder) = obstacle.unwrap_or_else(|| (&self.name, String::new()));
-        let name = name.escape_ascii();
+        let name = escape(name);
         Err(Error::Refused(format!("the lock {name} was not free within {limit:?}{holder}")))
     }
 

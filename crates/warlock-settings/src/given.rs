@@ -1,6 +1,7 @@
 //! A value as somebody wrote it, in a file, a variable or a flag.
 
 use toml::de::DeValue;
+use warlock_resp::text::{escape, quote};
 
 /// Stands for a secret in messages.
 pub(crate) const HIDDEN: &str = "(hidden)";
@@ -51,13 +52,13 @@ impl Given {
     pub(crate) fn shown(&self, name: &str) -> String {
         match self {
             _ if is_secret(name) => HIDDEN.to_owned(),
-            Self::Text(text) => format!("{:?}", without_login(text)),
+            Self::Text(text) => quote(without_login(text)),
             // The parser calls `1_a` and a control character an integer.
-            Self::Integer(text, _) | Self::Literal(text) => text.escape_debug().to_string(),
+            Self::Integer(text, _) | Self::Literal(text) => escape(text),
             Self::Table(pairs) => {
                 let shown: Vec<String> = pairs
                     .iter()
-                    .map(|(key, given)| format!("{} = {}", key.escape_debug(), given.shown(key)))
+                    .map(|(key, given)| format!("{} = {}", escape(key), given.shown(key)))
                     .collect();
                 format!("{{{}}}", shown.join(", "))
             }

@@ -1,7 +1,9 @@
 //! Messages about settings: which key, which value, where it stands, what is allowed.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::path::PathBuf;
+
+use warlock_resp::text::escape;
 
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,8 +23,8 @@ impl fmt::Display for Place {
         match self {
             Self::Default => f.write_str("default"),
             Self::File(path, line) => write!(f, "{}:{line}", path.display()),
-            Self::Environment(name) => write!(f, "environment {}", name.escape_debug()),
-            Self::Flag(name) => write!(f, "flag --{}", name.escape_debug()),
+            Self::Environment(name) => write!(f, "environment {}", escape(name)),
+            Self::Flag(name) => write!(f, "flag --{}", escape(name)),
         }
     }
 }
@@ -51,14 +53,7 @@ impl fmt::Display for Problem {
         }
         let Self { subject, complaint, .. } = self;
         // Both may repeat what somebody typed: it neither breaks the line nor drives a terminal.
-        for c in subject.chars().chain(": ".chars()).chain(complaint.chars()) {
-            if c.is_control() {
-                write!(f, "{}", c.escape_default())?;
-            } else {
-                f.write_char(c)?;
-            }
-        }
-        Ok(())
+        write!(f, "{}: {}", escape(subject), escape(complaint))
     }
 }
 

@@ -208,7 +208,7 @@ fn odd_names_and_values_are_shown_in_one_line() {
         (
             // The parser takes it for an integer.
             GOOD.replace("node_id = 2", "node_id = 1_a\x01"),
-            "w.toml:2: node_id = 1a\\u{1}: must be a whole number from 1 to 65535; this value is a \
+            "w.toml:2: node_id = 1a\\x01: must be a whole number from 1 to 65535; this value is a \
              count, which takes no unit",
         ),
     ] {
@@ -263,7 +263,7 @@ fn text_without_quotes_is_shown_with_them() {
         ("level = info # much", "level = \"info\""),
         ("listen = 10.0.0.1:6379", "listen = \"10.0.0.1:6379\""),
         ("data_dir = /var/lib/warlock", "data_dir = \"/var/lib/warlock\""),
-        ("le\u{3}vel = *", "le\\u{3}vel = \"*\""),
+        ("le\u{3}vel = *", "le\\x03vel = \"*\""),
     ] {
         let expected = format!("w.toml:11: not TOML: put the text in quotes: {shown}");
         assert_eq!(complaints(&with(&format!("[log]\n{line}\nworkers = 1")))[0], expected);

@@ -4,4 +4,5 @@
 
 pub mod manual;
 pub mod secrets;
+pub mod usage;
 pub mod wrap;

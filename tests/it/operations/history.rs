@@ -124,7 +124,7 @@ fn the_tool_the_route_and_the_metrics_tell_how_each_hold_ended() {
     });
     let lines = Vec::from_iter(shown.lines());
     assert!(lines[0].starts_with("GRANTED") && lines[1].ends_with("still held"), "{shown}");
-    assert!(shown.contains(r"forced by default: hangs\u{1b}[2J"), "{shown}");
+    assert!(shown.contains(r"forced by default: hangs\x1b[2J"), "{shown}");
     assert!(lines[lines.len() - 1].ends_with("released"), "{shown}");
     assert!(done(node, &["history", "j*", "--last", "1"]).contains("gap: "));
     assert!(refused(node, &["exec", "LOCK.HISTORY", "job", "COUNT", "0"]).contains("from 1 on"));

@@ -8,9 +8,10 @@ use std::iter;
 use serde::Serialize;
 use warlock_errors::texts::NO_MASTER;
 use warlock_node::status::{Role, ShortLease, State, Trouble};
+use warlock_resp::text::escape;
 
 use super::status::{CertificateNotice, Node, Status};
-use crate::output::{failures, known, printable};
+use crate::output::{failures, known};
 
 /// No cluster has more voters.
 const VOTERS_MAX: usize = 7;
@@ -176,7 +177,7 @@ impl Survey {
         problems
             .extend(self.uncertified().iter().map(|it| format!("renew the certificate of n{it}")));
         let full = self.status.limits.iter().filter(|it| it.full);
-        problems.extend(full.map(|it| format!("{} is reached", printable(&it.title()))));
+        problems.extend(full.map(|it| format!("{} is reached", escape(it.title()))));
         problems.extend(self.has_killed_import.then(|| KILLED_IMPORT.to_owned()));
         if let Some(found) = self.short_lease() {
             problems.push(found.reason.clone());

@@ -7,6 +7,7 @@ use serde_json::json;
 use warlock_client::internal::{App, AppError, AppFiles, Existing};
 use warlock_client::{Client, Command};
 use warlock_errors::ErrorCode;
+use warlock_resp::text::quote;
 
 use crate::cli::app::AppAction;
 use crate::output::failure::Failure;
@@ -72,7 +73,7 @@ async fn list(client: &Client, output: &Output) -> Result<(), Failure> {
     let mut table = output.table(&["APP", "FILES", "HOSTS"]);
     for app in &apps {
         let files: u64 = client.query(&Command::new("HLEN").arg(app.files_key())).await?;
-        let hosts = app.hosts().join(" ").escape_debug().to_string();
+        let hosts = app.hosts().join(" ");
         table.add_row([app.name(), &files.to_string(), &hosts]);
         all.push(Deployed::new(app, files));
     }
@@ -90,7 +91,7 @@ async fn remove(name: &str, client: &Client, output: &Output) -> Result<(), Fail
         app = has_files.then_some(rest);
     }
     let Some(app) = app else {
-        let message = format!("there is no app {name:?}: see `warlock-admin app list`");
+        let message = format!("there is no app {}: see `warlock-admin app list`", quote(name));
         return Err(Failure::new(ErrorCode::InvalidUsage, message));
     };
     app.remove(client).await?;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use comfy_table::{Attribute, Cell, CellAlignment, Color};
+use comfy_table::Color;
 use serde::Serialize;
 use serde_json::json;
 use warlock_client::Client;
@@ -11,6 +11,7 @@ use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::status::{
     EtcdStatus, FeedStatus, MembershipFacts, MemoryStatus, Role, State, Trouble,
 };
+use warlock_resp::text::escape;
 
 use super::undo::flushes;
 use super::upgrade::Progress;
@@ -21,7 +22,7 @@ use crate::cluster::status::{Node, Status};
 use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
 use crate::import::unfinished::Unfinished;
 use crate::output::failure::Failure;
-use crate::output::{Output, bytes, counted, known, render};
+use crate::output::{Cell, Output, bytes, counted, known};
 
 /// The round trip in milliseconds from which `status` mentions distances.
 const DISTANT_MS: u64 = 10;
@@ -69,9 +70,8 @@ pub(super) async fn status(
         let (backend, version) = (known(&node.backend).into(), known(&node.version).into());
         table.add_row(first_cells(node).into_iter().chain([applied, lag(node), backend, version]));
     }
-    let mut text = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
-    text.push_str(&render(&table));
-    text.push_str(&placement::summary(status));
+    let head = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
+    let mut text = placement::summary(status);
     text.extend(reads_summary(&status.reads));
     text.extend(status.memory.as_ref().map(memory_summary));
     text.extend(status.etcd.and_then(etcd_summary));
@@ -84,7 +84,7 @@ pub(super) async fn status(
     text.extend(status.warnings.iter().map(|it| format!("\nwarning: {it}\n")));
     text.extend(usage::warnings(&status.limits));
     text.extend(certificates(status).map(|it| format!("\n{it}")));
-    output.show(&Judged { health, verdict, status }, &text);
+    output.show_table(&Judged { health, verdict, status }, &head, &table, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())
 }
 
@@ -103,9 +103,8 @@ pub(super) async fn members(client: &Client, output: &Output) -> Result<(), Fail
     for node in nodes {
         table.add_row(first_cells(node).into_iter().chain([known(&node.peer).into(), lag(node)]));
     }
-    let mut text = render(&table);
-    text.extend(troubles(nodes).map(|it| format!("\n{it}\n")));
-    output.show(&Members { nodes }, &text);
+    let text = String::from_iter(troubles(nodes).map(|it| format!("\n{it}\n")));
+    output.show_table(&Members { nodes }, "", &table, &text);
     Ok(())
 }
 
@@ -160,8 +159,8 @@ fn certificates(status: &Status) -> impl Iterator<Item = String> {
 /// The columns NODE, ROLE, STATE and ADDRESS.
 fn first_cells(node: &Node) -> [Cell; 4] {
     let role = Cell::new(node.role.name());
-    let role = if node.role == Role::Master { role.add_attribute(Attribute::Bold) } else { role };
-    let state = Cell::new(node.state.name()).fg(match node.state {
+    let role = if node.role == Role::Master { role.bold() } else { role };
+    let state = Cell::new(node.state.name()).coloured(match node.state {
         State::Up => Color::Green,
         State::Down | State::Faulty => Color::Red,
         State::Recovering => Color::Yellow,
@@ -174,7 +173,7 @@ fn lag(node: &Node) -> Cell {
 }
 
 fn right(text: Option<String>) -> Cell {
-    Cell::new(text.unwrap_or_else(|| "?".to_owned())).set_alignment(CellAlignment::Right)
+    Cell::new(text.unwrap_or_else(|| "?".to_owned())).right_aligned()
 }
 
 /// A line for each node that has a problem.
@@ -203,7 +202,8 @@ fn notes(nodes: &[Node]) -> impl Iterator<Item = String> {
 
 /// A paragraph about what takes the memory.
 fn memory_summary(memory: &MemoryStatus) -> String {
-    let limit = memory.max_bytes.map(|most| format!(" of {}", bytes(most))).unwrap_or_default();
+    let limit = memory.max_bytes.map(|most| format!(" of {}", bytes(most)));
+    let limit = limit.as_deref().unwrap_or(", no limit");
     let parts = [
         ("feeds", memory.feeds_bytes),
         ("history of shared objects", memory.object_history_bytes),
@@ -217,7 +217,7 @@ fn memory_summary(memory: &MemoryStatus) -> String {
     text.extend(parts.map(|(name, size)| format!(", {name} {}", bytes(size))));
     text.push('\n');
     text.extend(memory.largest_feeds.iter().map(|FeedStatus { db, name, bytes: size }| {
-        format!("  feed '{}' in database {db}: {}\n", name.escape_debug(), bytes(*size))
+        format!("  feed '{}' in database {db}: {}\n", escape(name), bytes(*size))
     }));
     text
 }

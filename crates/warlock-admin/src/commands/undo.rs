@@ -14,6 +14,7 @@ use warlock_client::Client;
 use warlock_client::internal::Login;
 use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::status::FlushStatus;
+use warlock_resp::text::{escape, quote};
 
 use super::security::acts;
 use crate::cli::undo::Undo;
@@ -23,7 +24,7 @@ use crate::cluster::survey::{SETTLING_MAX, survey};
 use crate::import::undo::{Census, Copy, Named, Room, Selection, Tally};
 use crate::machine::{Machine, warlockd};
 use crate::output::failure::Failure;
-use crate::output::{Output, bytes, counted, printable};
+use crate::output::{Output, bytes, counted};
 
 /// Time between two reports of the progress on a terminal, and in a log.
 const PROGRESS_APART: Duration = Duration::from_millis(200);
@@ -198,9 +199,7 @@ async fn list(client: &Client, output: &Output) -> Result<(), Failure> {
     };
     let others = Vec::from_iter(others.filter(|it| is_kept(it.0)));
     let mut lines = BTreeMap::from_iter(flushes.iter().map(|it| (it.flush.slot, it.to_string())));
-    lines.extend(
-        others.iter().map(|(slot, act)| (*slot, format!("slot {slot} {}", printable(act)))),
-    );
+    lines.extend(others.iter().map(|(slot, act)| (*slot, format!("slot {slot} {}", escape(act)))));
     let text = String::from_iter(lines.into_values().map(|it| it + "\n"))
         + "\nOn one of these nodes, run `sudo warlock-admin undo SLOT`.\n";
     let others = Vec::from_iter(others.iter().map(|it| it.0));
@@ -275,7 +274,7 @@ fn confirm(
     text += &format!("Memory: about {}{}.\n", bytes(census.bytes), free.unwrap_or_default());
     if existing.count > 0 {
         let old = match &request.prefix {
-            Some(prefix) => format!("Their old values go under the prefix {prefix:?}"),
+            Some(prefix) => format!("Their old values go under the prefix {}", quote(prefix)),
             None => "--prefix would put their old values beside them".to_owned(),
         };
         text += &format!(
@@ -325,7 +324,7 @@ fn report(tally: &Tally, prefix: Option<&str>) -> String {
         (tally.unchanged, "had the old value already\n".to_owned()),
         (
             tally.under_prefix,
-            format!("existed, and the old value is under the prefix {prefix:?}\n"),
+            format!("existed, and the old value is under the prefix {}\n", quote(prefix)),
         ),
         (tally.expired, "had expired\n".to_owned()),
         (tally.unknown, "may be left out: a node failed, and the value differs now\n".to_owned()),

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use comfy_table::{Cell, CellAlignment};
 use serde::Serialize;
 use tokio::task::JoinSet;
 use warlock_client::Client;
 use warlock_node::status::{LimitUse, Usage, UserUsage};
+use warlock_resp::text::escape;
 
 use crate::cluster::query::describe;
 use crate::cluster::status::Status;
 use crate::cluster::survey::{ready_node, single_try};
 use crate::output::failure::Failure;
-use crate::output::{Output, bytes, printable, render};
+use crate::output::{Cell, Output, bytes, render};
 
 const USER_COLUMNS: [&str; 1 + UserUsage::FIGURES] = [
     "USER", "CONNS", "LOCKS", "SESSIONS", "WAITS", "WATCHES", "FEEDS", "SUBS", "LOG MS", "PACED",
@@ -33,10 +33,12 @@ pub(super) async fn usage(client: &Client, output: &Output) -> Result<(), Failur
     let mut users = output.table(&USER_COLUMNS);
     for user in &usage.users {
         let figures = user.figures().map(|it| number(it.to_string()));
-        users.add_row([Cell::new(printable(&user.user))].into_iter().chain(figures));
+        users.add_row([Cell::new(&user.user)].into_iter().chain(figures));
     }
     let mut limits = output.table(&["LIMIT", "OF", "USED", "MAX", "LARGEST USER"]);
-    limits.add_rows(usage.limits.iter().filter(|it| it.used > 0 || it.prefix.is_some()).map(row));
+    for limit in usage.limits.iter().filter(|it| it.used > 0 || it.prefix.is_some()) {
+        limits.add_row(row(limit));
+    }
     let mut text = format!("{}\n{}", render(&users), render(&limits));
     text.extend(warnings(&usage.limits));
     let missing = usage.missing.iter();
@@ -48,7 +50,7 @@ pub(super) async fn usage(client: &Client, output: &Output) -> Result<(), Failur
 /// A paragraph for each limit that is nine tenths used.
 pub(super) fn warnings(limits: &[LimitUse]) -> impl Iterator<Item = String> {
     let near = limits.iter().filter(|it| it.is_near());
-    near.map(|it| format!("\nwarning: {}\n", printable(&it.to_string())))
+    near.map(|it| format!("\nwarning: {}\n", escape(it.to_string())))
 }
 
 async fn gather(client: &Client) -> Result<ClusterUsage, Failure> {
@@ -79,10 +81,10 @@ async fn gather(client: &Client) -> Result<ClusterUsage, Failure> {
 fn row(limit: &LimitUse) -> [Cell; 5] {
     let node = limit.node.map_or_else(|| "cluster".to_owned(), |id| format!("n{id}"));
     let amount = |it| number(if limit.is_memory() { bytes(it) } else { it.to_string() });
-    let largest = limit.user.as_ref().map(|it| format!("{} ({})", printable(it), limit.user_used));
+    let largest = limit.user.as_ref().map(|it| format!("{it} ({})", limit.user_used));
     [
-        Cell::new(printable(&limit.name)),
-        Cell::new(limit.prefix.as_deref().map_or(node, printable)),
+        Cell::new(&limit.name),
+        Cell::new(limit.prefix.as_ref().unwrap_or(&node)),
         amount(limit.used),
         amount(limit.max),
         Cell::new(largest.unwrap_or_default()),
@@ -90,5 +92,5 @@ fn row(limit: &LimitUse) -> [Cell; 5] {
 }
 
 fn number(text: String) -> Cell {
-    Cell::new(text).set_alignment(CellAlignment::Right)
+    Cell::new(text).right_aligned()
 }

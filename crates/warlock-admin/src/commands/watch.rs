@@ -12,12 +12,13 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Error, Event, FeedInfo, Options, Position, Reset, State, Watcher};
 use warlock_errors::ErrorCode;
+use warlock_resp::text::quote_if_needed;
 
 use crate::cli::watch::Watch;
 use crate::cluster::distance::Distance;
 use crate::output::failure::Failure;
-use crate::output::reply::{json_bytes, word};
-use crate::output::{Output, counted, render};
+use crate::output::reply::json_bytes;
+use crate::output::{Output, counted, json_line, render};
 
 /// The longest call timeout on a LAN. A node that hangs is left after half of it.
 const CALL_MAX: Duration = Duration::from_secs(5);
@@ -72,7 +73,7 @@ fn interrupted(error: Error, position: &Position) -> Failure {
     } else {
         return explain(error);
     };
-    let position = word(position.to_string().as_bytes());
+    let position = quote_if_needed(position.to_string().as_bytes());
     let message = format!("the watch has stopped at {position}: {cause} ({error})");
     Failure::new(ErrorCode::CannotConnect, message)
         .advise("Start it again with --after and that position.")
@@ -90,7 +91,7 @@ async fn start(request: &Watch, client: &Client, output: &Output) -> Result<Watc
     let watcher = watch.start().await.map_err(explain)?;
     let position = watcher.position().to_string();
     let hint = if prefix.ends_with(b"*") { "; the * is not a wildcard here" } else { "" };
-    let text = format!("watching {} after {position}{hint}", word(prefix));
+    let text = format!("watching {} after {position}{hint}", quote_if_needed(prefix));
     output.remark(&text, &json!({ "watching": json_bytes(prefix), "position": position }));
     Ok(watcher)
 }
@@ -133,7 +134,7 @@ impl Printer<'_> {
                 }
                 Err(error) if is_outage(&error) && !error.is_other_cluster() => {
                     if self.outage.is_none() {
-                        let reason = error.to_string().replace(char::is_control, "?");
+                        let reason = error.to_string();
                         let text = format!("warning: no node serves; still trying ({reason})");
                         self.output.remark(&text, &json!({ "warning": reason }));
                     }
@@ -173,7 +174,8 @@ impl Printer<'_> {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), Failure> {
-        let words = Vec::from_iter([event.as_bytes(), key].into_iter().chain(value).map(word));
+        let words =
+            Vec::from_iter([event.as_bytes(), key].into_iter().chain(value).map(quote_if_needed));
         let (key, value) = (json_bytes(key), value.map(json_bytes));
         let object = json!({ "event": event, "key": key, "value": value, "slot": slot });
         self.line(position, &words.join(" "), object)
@@ -188,7 +190,7 @@ impl Printer<'_> {
         object["id"] = json!(position.id());
         object["position"] = json!(position.to_string());
         let line = match self.output.json {
-            true => format!("{object}\n"),
+            true => json_line(&object),
             false => format!("{} {text}\n", position.id()),
         };
         match io::stdout().write_all(line.as_bytes()) {
@@ -241,7 +243,13 @@ pub(super) async fn feeds(client: &Client, output: &Output) -> Result<(), Failur
     let mut table = output.table(&["FEED", "PREFIX", "VALUES", "ENTRIES", "LAST ID"]);
     let mut list = |FeedInfo { name, prefix, has_values, length, position, .. }: &FeedInfo| {
         let values = if *has_values { "yes" } else { "no" }.to_owned();
-        table.add_row([word(name), word(prefix), values, length.to_string(), position.id()]);
+        table.add_row([
+            quote_if_needed(name),
+            quote_if_needed(prefix),
+            values,
+            length.to_string(),
+            position.id(),
+        ]);
         let (name, prefix, position) = (json_bytes(name), json_bytes(prefix), position.to_string());
         json!({
             "name": name, "prefix": prefix, "values": has_values, "length": length,

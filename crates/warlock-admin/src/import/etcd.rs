@@ -14,6 +14,7 @@ use sha2::{Digest, Sha256};
 use warlock_client::internal::Login;
 use warlock_errors::{AdminExit, ErrorCode};
 use warlock_etcd_messages::{KeyValue, Message, RangeRequest};
+use warlock_resp::text::escape;
 
 use self::source::{Source, all_keys, split_scheme};
 use self::target::Target;
@@ -196,7 +197,7 @@ impl Summary {
         if length >= request_bytes_max {
             self.oversized += 1;
             if self.oversized_keys.len() < ETCD_OVERSIZED_NAMED {
-                self.oversized_keys.insert(pair.key.escape_ascii().to_string(), length);
+                self.oversized_keys.insert(escape(&pair.key), length);
             }
         }
     }

@@ -9,6 +9,7 @@ use std::time::Instant;
 use warlock_errors::ErrorCode;
 use warlock_errors::texts::EXEC_REFUSED;
 use warlock_resp::Value;
+use warlock_resp::text::escape;
 
 use super::cluster::Cluster;
 use super::connection::{Requests, bytes};
@@ -127,7 +128,7 @@ impl Marker {
             code: ErrorCode::ImportFailed,
             message: format!(
                 "another client has changed or deleted the key {} in database {MARKER_DATABASE}",
-                self.key.escape_ascii()
+                escape(&self.key)
             ),
             next: "Run one such command at a time, and do not flush the cluster while it runs.",
         }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use warlock_errors::AdminExit;
+use warlock_resp::text::escape;
 
 use super::limits::{EXAMPLE_LENGTH, EXAMPLES, REASONS_MAX};
 use crate::output::{Output, counted};
@@ -166,7 +167,7 @@ impl Tally {
         let Count { count, examples, .. } = &mut self.0[index];
         *count += 1;
         if examples.len() < EXAMPLES {
-            let shown = key[..key.len().min(EXAMPLE_LENGTH)].escape_ascii();
+            let shown = escape(&key[..key.len().min(EXAMPLE_LENGTH)]);
             let more = if key.len() > EXAMPLE_LENGTH { "..." } else { "" };
             let example = Example { database, key: format!("{shown}{more}") };
             if !examples.contains(&example) {

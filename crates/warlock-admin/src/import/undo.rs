@@ -13,6 +13,7 @@ use serde::Serialize;
 use warlock_client::internal::Login;
 use warlock_node::Pattern;
 use warlock_resp::Value;
+use warlock_resp::text::quote;
 
 use self::batch::{Batch, Position};
 use self::compare::{Found, find};
@@ -286,5 +287,5 @@ impl Named {
 }
 
 fn shown(Key { database, name, .. }: &Key) -> String {
-    format!("\"{}\" in database {database}", name[..name.len().min(EXAMPLE_LENGTH)].escape_ascii())
+    format!("{} in database {database}", quote(&name[..name.len().min(EXAMPLE_LENGTH)]))
 }

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use warlock_errors::Phrase;
+use warlock_resp::text::escape;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::cluster::{AttemptError, Cluster};
@@ -301,7 +302,7 @@ impl Writer {
         let parsed = ReplyParser::new(ReplyLimits::DEFAULT).parse(&self.bytes[entry.place.clone()]);
         let command = parsed.ok().flatten().map_or(Value::Null, |(command, _)| command);
         let word = |index| items(&command).get(index).map(bytes).unwrap_or_default();
-        let name = word(0).escape_ascii().to_string().to_uppercase();
+        let name = escape(word(0).to_ascii_uppercase());
         let is_second = matches!(name.as_str(), "BITOP" | "MSETEX" | "XGROUP");
         let key = word(if is_second { 2 } else { 1 }).to_vec();
         (name, key)

@@ -1,6 +1,10 @@
 //! Writes results, progress and failures, as text or as JSON.
+//!
+//! Any of them may quote a user or a server, so hidden characters are escaped here. Only a line
+//! break cannot be told from those of a message: apply `escape` to a name that may have one.
 
 pub(crate) mod failure;
+mod layout;
 pub(crate) mod reply;
 mod table;
 
@@ -8,14 +12,16 @@ use std::env;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
-use comfy_table::{Table, presets};
 use serde::Serialize;
 use serde_json::json;
 use warlock_errors::ErrorCode;
+use warlock_resp::text::{escape, escape_json, escape_lines};
 
 use self::failure::Failure;
-pub(crate) use self::table::{render, render_by_first};
+pub(crate) use self::layout::{render, render_by_first};
+pub(crate) use self::table::{Cell, Table};
 use warlock_terminal::secrets::keep_private;
+use warlock_terminal::usage;
 use warlock_terminal::wrap::{terminal_width, wrap};
 
 /// The width of help that goes into a pipe, unless `COLUMNS` or standard error tells another.
@@ -65,14 +71,16 @@ impl Output {
 
     /// Writes text for people to stdout, with lines that fit the terminal.
     pub(crate) fn print_text(&self, text: &str) {
+        self.print_styled(&escape_lines(text));
+    }
+
+    fn print_styled(&self, text: &str) {
         self.print(wrap(text, terminal_width(io::stdout())).as_bytes());
     }
 
     /// Writes one JSON object as a line.
     pub(crate) fn print_json(&self, object: &impl Serialize) {
-        let mut line = serde_json::to_vec(object).expect("results have string keys");
-        line.push(b'\n');
-        self.print(&line);
+        self.print(json_line(object).as_bytes());
     }
 
     /// Writes the result: `object` with `--json`, and `text` otherwise.
@@ -80,23 +88,30 @@ impl Output {
         if self.json { self.print_json(object) } else { self.print_text(text) }
     }
 
+    /// Writes a result whose text is a table with colours, between two other texts.
+    pub(crate) fn show_table(
+        &self,
+        object: &impl Serialize,
+        head: &str,
+        table: &Table,
+        tail: &str,
+    ) {
+        if self.json {
+            return self.print_json(object);
+        }
+        self.print_styled(&[escape_lines(head), render(table), escape_lines(tail)].concat());
+    }
+
     /// An empty table in the style of all tables.
     pub(crate) fn table(&self, header: &[&str]) -> Table {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING).set_header(header);
-        if self.colour {
-            table.enforce_styling();
-        } else {
-            table.force_no_tty();
-        }
-        table
+        Table::new(header, self.colour)
     }
 
     /// Shows the progress on a terminal, as one line that the next call replaces.
     pub(crate) fn progress(&self, text: &str) {
         if self.progress {
             // A line that wrapped could not be replaced by the next.
-            let _closed = write!(io::stderr(), "\r\x1b[2K\x1b[?7l{text}\x1b[?7h");
+            let _closed = write!(io::stderr(), "\r\x1b[2K\x1b[?7l{}\x1b[?7h", escape(text));
         }
     }
 
@@ -108,7 +123,7 @@ impl Output {
     /// Writes a lasting line to stderr: `object` with `--json`, and `text` otherwise.
     pub(crate) fn remark(&self, text: &str, object: &serde_json::Value) {
         self.progress_end();
-        let line = if self.json { format!("{object}\n") } else { for_stderr(&format!("{text}\n")) };
+        let line = if self.json { json_line(object) } else { for_stderr(&format!("{text}\n")) };
         let _closed = io::stderr().write_all(line.as_bytes());
     }
 
@@ -128,14 +143,13 @@ impl Output {
     pub(crate) fn fail(&self, failure: &Failure) -> ExitCode {
         let (Failure { code, message, next }, (kind, exit)) = (failure, failure.class());
         let text = if self.json {
-            json!({ "code": code.code(), "kind": kind, "message": message, "next": next })
-                .to_string()
+            json_line(
+                &json!({ "code": code.code(), "kind": kind, "message": message, "next": next }),
+            )
         } else {
-            // The message may quote a server, which must not control the terminal.
-            let message = message.replace(|it: char| it.is_control() && it != '\n', "?");
-            for_stderr(&format!("error: {message} [{code}]\n  next: {next}"))
+            for_stderr(&format!("error: {message} [{code}]\n  next: {next}\n"))
         };
-        let _closed = writeln!(io::stderr(), "{text}");
+        let _closed = io::stderr().write_all(text.as_bytes());
         exit.code().into()
     }
 }
@@ -149,13 +163,9 @@ pub(crate) fn usage_failure(error: &clap::Error) -> Option<Failure> {
 
 /// Prints the help or the usage error of the command line, and ends the process.
 pub(crate) fn exit_with(error: &clap::Error) -> ! {
-    let rendered = error.render();
-    let text = |is_terminal: bool| match is_terminal && allows_colour() {
-        true => rendered.ansi().to_string(),
-        false => rendered.to_string(),
-    };
+    let text = |is_terminal: bool| usage::render(error, is_terminal && allows_colour());
     if error.use_stderr() {
-        let text = for_stderr(&text(io::stderr().is_terminal()));
+        let text = wrap(&text(io::stderr().is_terminal()), terminal_width(io::stderr()));
         let _closed = io::stderr().write_all(text.as_bytes());
     } else {
         let given = || env::var("COLUMNS").ok()?.parse().ok().filter(|width| *width > 0);
@@ -173,7 +183,12 @@ fn allows_colour() -> bool {
 }
 
 fn for_stderr(text: &str) -> String {
-    wrap(text, terminal_width(io::stderr()))
+    wrap(&escape_lines(text), terminal_width(io::stderr()))
+}
+
+/// One JSON object as a line.
+pub(crate) fn json_line(object: &impl Serialize) -> String {
+    escape_json(&serde_json::to_string(object).expect("results have string keys")) + "\n"
 }
 
 /// The text, or `?` if it is unknown.
@@ -199,11 +214,4 @@ pub(crate) fn bytes(bytes: u64) -> String {
         _ => (1 << 30, "GiB"),
     };
     format!("{:.1} {unit}", bytes as f64 / f64::from(size))
-}
-
-/// A text from the cluster that cannot control a terminal, or pose as another line.
-pub(crate) fn printable(text: &str) -> String {
-    let escape =
-        |it: char| if it.is_control() { it.escape_default().collect() } else { it.to_string() };
-    text.chars().map(escape).collect()
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value as Json, json};
 use warlock_client::Value;
+use warlock_resp::text::{decode, escape, escape_lines, quote};
 
 /// The form for a terminal, which shows the type of each value.
 pub(crate) fn typed(value: &Value) -> String {
@@ -56,10 +57,10 @@ fn json_map(pairs: &[(Value, Value)]) -> Json {
 
 fn write_typed(value: &Value, indent: &str, out: &mut String) {
     match value {
-        Value::Simple(text) => push_line(text, out),
-        Value::Error(text) => push_line(&format!("(error) {text}"), out),
+        Value::Simple(text) => push_line(&escape(text), out),
+        Value::Error(text) => push_line(&format!("(error) {}", escape(text)), out),
         Value::Integer(number) => push_line(&format!("(integer) {number}"), out),
-        Value::Bulk(bytes) => push_line(&quoted(bytes), out),
+        Value::Bulk(bytes) => push_line(&quote(bytes), out),
         Value::Null => push_line("(nil)", out),
         Value::Array(values) | Value::Push(values) => {
             write_list(values, ')', "(empty array)", indent, out);
@@ -68,7 +69,9 @@ fn write_typed(value: &Value, indent: &str, out: &mut String) {
         Value::Map(pairs) => write_pairs(pairs, indent, out),
         Value::Double(number) => push_line(&format!("(double) {number}"), out),
         Value::Boolean(truth) => push_line(&format!("({truth})"), out),
-        Value::Verbatim { text, .. } => push_line(&String::from_utf8_lossy(text), out),
+        Value::Verbatim { text, .. } => {
+            push_line(&escape_lines(&decode(text).replace("\r\n", "\n")), out);
+        }
         Value::BigNumber(digits) => push_line(digits, out),
     }
 }
@@ -120,35 +123,6 @@ fn has_lines(value: &Value) -> bool {
     }
     let Value::Map(pairs) = value else { return false };
     pairs.len() > 1 || pairs.iter().any(|(_, value)| has_lines(value))
-}
-
-/// One word of a line: as it is if that is plain, and else in quotes.
-pub(crate) fn word(bytes: &[u8]) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"\\".contains(byte);
-    match !bytes.is_empty() && bytes.iter().all(is_plain) {
-        true => String::from_utf8_lossy(bytes).into_owned(),
-        false => quoted(bytes),
-    }
-}
-
-/// In quotes, with escapes for what a terminal would not show.
-fn quoted(bytes: &[u8]) -> String {
-    let mut out = String::from("\"");
-    for byte in bytes {
-        match byte {
-            b'"' => out.push_str("\\\""),
-            b'\\' => out.push_str("\\\\"),
-            b'\n' => out.push_str("\\n"),
-            b'\r' => out.push_str("\\r"),
-            b'\t' => out.push_str("\\t"),
-            0x07 => out.push_str("\\a"),
-            0x08 => out.push_str("\\b"),
-            b' '..=b'~' => out.push(char::from(*byte)),
-            other => out.push_str(&format!("\\x{other:02x}")),
-        }
-    }
-    out.push('"');
-    out
 }
 
 fn write_raw(value: &Value, out: &mut Vec<u8>) {

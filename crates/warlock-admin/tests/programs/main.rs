@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod node;
+mod wrapping;
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
@@ -87,6 +88,8 @@ NODE  ROLE      STATE  ADDRESS      APPLIED  BEHIND     BACKEND  VERSION
 n1    follower  up     127.0.0.1:1     s120     1 slot  disk     0.1.0
 n2    master    up     127.0.0.2:1     s121    0 slots  memory   0.1.0
 n3    follower  down   ?                 s7  114 slots  ?        ?
+
+reads: the master answers under its lease, and trusts its clock
 ";
     assert_eq!(text, expected);
 }

@@ -15,6 +15,7 @@ use warlock_bridge::budget::{Purpose, Reservation};
 use warlock_bridge::link::{Access, Command, Interest, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};
+use warlock_resp::text::decode;
 
 use super::worker::Merger;
 use crate::limits::{DOCUMENT_BYTES_MAX, MERGE_TIME_MAX, STORED_BYTES_MAX, UNCOMPACTED_BYTES};
@@ -106,7 +107,7 @@ impl Document {
             Ok([last, state_vector]) => Loaded { earlier: Vec::new(), last, state_vector },
             // The client can merge them itself.
             Err(reason) => {
-                let document = key.escape_ascii();
+                let document = decode(key);
                 tracing::warn!(%document, %reason, "a Yjs document cannot be merged");
                 let last = updates.pop().unwrap_or(super::EMPTY_UPDATE.into());
                 Loaded { earlier: updates, last, state_vector: NOTHING.into() }
@@ -219,8 +220,8 @@ impl Document {
             if let Err(problem) = source.compact(is_urgent).await
                 && source.merger.may_warn()
             {
-                let document = source.key.escape_ascii();
-                let reason = problem.detail().escape_debug();
+                let document = decode(&source.key);
+                let reason = problem.detail();
                 tracing::warn!(%document, %reason, "a Yjs document cannot be compacted");
             }
         });

@@ -10,6 +10,8 @@ mod verifier;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use warlock_resp::text::escape;
+
 use self::address::{Address, is_socket_path};
 use self::credentials::Credentials;
 use self::tls::Tls;
@@ -160,7 +162,7 @@ impl Login {
         Err(format!(
             "NOAUTH the client certificate does not log in {}: check that the user is on, and \
              that tls-auth-clients-user is CN",
-            user.escape_ascii()
+            escape(user)
         ))
     }
 

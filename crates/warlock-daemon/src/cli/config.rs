@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use warlock_resp::text::escape_lines;
 use warlock_runtime::tls::files::Files;
 use warlock_settings::files::MachineFiles;
 use warlock_settings::redis::{Includes, advice, is_redis_conf, translate};
@@ -100,7 +101,7 @@ pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
     let note = "# This is a file of Redis. Save the settings, and start warlockd --config FILE.\n";
     print(translation.toml.as_bytes())?;
     if !io::stdout().is_terminal() {
-        let _ = write!(io::stderr(), "{note}{}", notes.collect::<String>());
+        let _ = write!(io::stderr(), "{note}{}", escape_lines(&notes.collect::<String>()));
     }
     Ok(())
 }

@@ -23,10 +23,11 @@ use clap::error::{ContextKind, ErrorKind};
 use warlock_apps::rooms::voter;
 use warlock_apps::yjs;
 use warlock_errors::DaemonExit;
+use warlock_resp::text::{escape, escape_lines};
 use warlock_runtime::process::heap::{self, Allocator};
 use warlock_runtime::process::watcher::{self, WATCH_FLAG};
 use warlock_runtime::process::{clock, fatal_entry, journal, program};
-use warlock_terminal::{manual, wrap};
+use warlock_terminal::{manual, usage, wrap};
 
 use self::arguments::{Action, Cli, Flags};
 use self::dev::{DevError, DevOptions};
@@ -127,10 +128,8 @@ fn show_usage(error: &clap::Error) -> Result<(), Failure> {
     let is_terminal =
         if error.use_stderr() { io::stderr().is_terminal() } else { io::stdout().is_terminal() };
     let variable = |name| std::env::var_os(name).unwrap_or_default();
-    let text = match is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" {
-        true => fitted(&error.render().ansi().to_string()),
-        false => fitted(&error.render().to_string()),
-    };
+    let has_colours = is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
+    let text = fitted(&usage::render(error, has_colours));
     if !error.use_stderr() {
         return print(text.as_bytes());
     }
@@ -161,6 +160,11 @@ fn print(text: &[u8]) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Writes a result that is a message for people.
+fn print_text(text: &str) -> Result<(), Failure> {
+    print(escape_lines(text).as_bytes())
+}
+
 /// Writes each line to standard error, after the name of the program.
 fn complain(message: &str) {
     write_lines("", message);
@@ -170,7 +174,7 @@ fn write_lines(priority: &str, message: &str) {
     let mut stderr = io::stderr().lock();
     for line in message.lines() {
         // Without a standard error, the exit status has to suffice.
-        let _ = writeln!(stderr, "{priority}warlockd: {line}");
+        let _ = writeln!(stderr, "{priority}warlockd: {}", escape(line));
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
+use warlock_resp::text::escape_lines;
 use warlock_settings::Settings;
 use warlock_terminal::secrets::keep_private;
 use warlock_wal::{CA_FILE, open_backup};
@@ -12,7 +13,7 @@ use super::arguments::{
     RestoreArguments,
 };
 use super::stand_in::{Purpose, become_user};
-use super::{Cli, Failure, Flags, complain, config, print};
+use super::{Cli, Failure, Flags, complain, config, print, print_text};
 use crate::cluster::migrate::Migration;
 use crate::cluster::recover::Survey;
 use crate::cluster::restore::{KeyFile, Order};
@@ -61,7 +62,7 @@ pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Re
     if input.is_ok() {
         become_user(unit.as_ref(), &settings.data_dir, Purpose::Fill)?;
     }
-    print(restore::restore(&settings, (&file, input), &order)?.as_bytes())
+    print_text(&restore::restore(&settings, (&file, input), &order)?)
 }
 
 pub(super) fn flushed(arguments: FlushedArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
@@ -77,7 +78,7 @@ pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Re
     let settings = open(config.or(cli.config).as_deref(), flags)?;
     complain(LOOKING);
     let mut survey = Survey::take(&settings, before, yes)?;
-    let _ = write!(io::stderr(), "{survey}");
+    let _ = write!(io::stderr(), "{}", escape_lines(&survey.to_string()));
     survey.check(&beside, force).map_err(|it| format!("nothing was changed: {it}"))?;
     if !yes {
         if !io::stdin().is_terminal() {
@@ -94,7 +95,7 @@ pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Re
         survey = Survey::take(&settings, before, true)?;
         survey.check(&beside, force)?;
     }
-    print(survey.recover(&beside)?.as_bytes())
+    print_text(&survey.recover(&beside)?)
 }
 
 pub(super) fn migrate(
@@ -114,17 +115,17 @@ pub(super) fn migrate(
                  new cluster lacks writes: go back, and migrate this node instead"
             ));
         }
-        return print(migration.join(&address)?.as_bytes());
+        return print_text(&migration.join(&address)?);
     }
     let inspected = migration.inspect(&complain)?;
-    print(inspected.to_string().as_bytes())?;
+    print_text(&inspected.to_string())?;
     if !yes {
         return Err(Failure::usage(
             "nothing was changed. Add --yes on the node with the highest log position, and --join \
              HOST:PORT --yes with its peer address on the others",
         ));
     }
-    print(inspected.convert(force, &complain)?.as_bytes())
+    print_text(&inspected.convert(force, &complain)?)
 }
 
 /// Prints only the password on standard output, so that a script can take it.

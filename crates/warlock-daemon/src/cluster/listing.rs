@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 use warlock_node::{Date, History, LoggedCommand};
+use warlock_resp::text::{decode, escape_json, quote, quote_if_needed};
 use warlock_settings::{Durability, Settings};
 use warlock_wal::IDENTITY_FILE;
 
@@ -76,9 +77,7 @@ struct JsonLine<'a> {
 }
 
 fn write_json(command: &LoggedCommand, out: &mut impl Write) -> io::Result<()> {
-    let text = |bytes: &Vec<u8>| {
-        str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned)
-    };
+    let text = |bytes: &Vec<u8>| decode(bytes);
     let outline = &command.outline;
     let line = JsonLine {
         slot: command.slot.position(),
@@ -91,8 +90,7 @@ fn write_json(command: &LoggedCommand, out: &mut impl Write) -> io::Result<()> {
         subjects: outline.subjects.iter().map(text).collect(),
         decided: command.is_decided,
     };
-    serde_json::to_writer(&mut *out, &line)?;
-    writeln!(out)
+    writeln!(out, "{}", escape_json(&serde_json::to_string(&line)?))
 }
 
 /// A command as a line of text: slot, time, user, name and keys, then remarks in parentheses.
@@ -101,14 +99,14 @@ pub(super) struct Line<'a>(pub(super) &'a LoggedCommand);
 impl fmt::Display for Line<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LoggedCommand { slot, date_micros, is_decided, user, outline } = self.0;
-        let user = Word(user.as_bytes());
+        let user = field(user.as_bytes());
         write!(f, "{} {} {user} {}", slot.position(), Date(*date_micros), outline.command)?;
         for key in &outline.keys {
-            write!(f, " {}", Word(key))?;
+            write!(f, " {}", field(key))?;
         }
         let mut remarks = Vec::new();
         if !outline.subjects.is_empty() {
-            let subjects = outline.subjects.iter().map(|it| Word(it).to_string());
+            let subjects = outline.subjects.iter().map(|it| field(it));
             remarks.push(format!("for {}", Vec::from_iter(subjects).join(" ")));
         }
         remarks.extend(outline.wrappers.iter().rev().map(|outer| format!("in {outer}")));
@@ -120,34 +118,7 @@ impl fmt::Display for Line<'_> {
     }
 }
 
-/// A client's bytes as one word that is safe for a terminal. It is quoted unless it is plain.
-pub(super) struct Word<'a>(pub(super) &'a [u8]);
-
-impl fmt::Display for Word<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = String::new();
-        for chunk in self.0.utf8_chunks() {
-            for letter in chunk.valid().chars() {
-                match u8::try_from(letter).ok().filter(u8::is_ascii) {
-                    Some(byte) => text.extend(byte.escape_ascii().map(char::from)),
-                    None => text.extend(letter.escape_debug()),
-                }
-            }
-            text.extend(chunk.invalid().escape_ascii().map(char::from));
-        }
-        let quote = if text.is_empty() || text.contains([' ', '\\', '(', ')']) { "\"" } else { "" };
-        write!(f, "{quote}{text}{quote}")
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Word;
-
-    #[test]
-    fn letters_of_any_script_stay_and_controls_are_escaped() {
-        assert_eq!(Word("caf\u{e9}".as_bytes()).to_string(), "caf\u{e9}");
-        assert_eq!(Word("a\u{9b}\u{202e}".as_bytes()).to_string(), r#""a\u{9b}\u{202e}""#);
-        assert_eq!(Word(b"a \x1b\xff").to_string(), r#""a \x1b\xff""#);
-    }
+/// A client's bytes as one field of a line. Parentheses are quoted too, as they begin the remarks.
+pub(super) fn field(bytes: &[u8]) -> String {
+    if bytes.iter().any(|it| b"()".contains(it)) { quote(bytes) } else { quote_if_needed(bytes) }
 }

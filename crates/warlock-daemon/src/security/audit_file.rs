@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use warlock_node::access::status::AuditLine;
+use warlock_resp::text::escape_json;
 use warlock_store::Reader;
 use warlock_store::access::AuditRecord;
 use warlock_wal::AnchoredPath;
@@ -59,7 +60,7 @@ impl AuditFile {
         let Position { number, date_us } = self.resumed;
         let mut lines = Vec::new();
         for record in records.iter().filter(|it| it.number > number || it.date_us > date_us) {
-            serde_json::to_writer(&mut lines, &AuditLine::from(record))?;
+            lines.extend(escape_json(&serde_json::to_string(&AuditLine::from(record))?).bytes());
             lines.push(b'\n');
         }
         if !lines.is_empty() {

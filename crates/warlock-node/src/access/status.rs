@@ -6,6 +6,7 @@ use serde::Serialize;
 use warlock_store::access::AuditRecord;
 
 use crate::util::date::Date;
+use crate::util::escapes::readable;
 
 /// The reply to `WARLOCK SECURE STATUS`.
 #[derive(Debug, Serialize)]
@@ -67,30 +68,6 @@ impl<'a> From<&'a AuditRecord> for AuditLine<'a> {
     }
 }
 
-/// Records escape every byte beyond ASCII. This restores the letters and digits of other scripts,
-/// and leaves the escapes of all that a screen may hide or obey.
-fn readable(mut text: &str) -> String {
-    let byte = |text: &str, place: usize| {
-        u8::from_str_radix(text.get(4 * place..4 * place + 4)?.strip_prefix("\\x")?, 16).ok()
-    };
-    let mut out = String::new();
-    while let Some(start) = text.find('\\') {
-        out.push_str(&text[..start]);
-        text = &text[start..];
-        let bytes = Vec::from_iter((0..4).map_while(|place| byte(text, place)));
-        let first = bytes.utf8_chunks().next().and_then(|it| it.valid().chars().next());
-        if let Some(letter) = first.filter(|it| it.is_alphanumeric()) {
-            out.push(letter);
-            text = &text[4 * letter.len_utf8()..];
-        } else {
-            let length = if text.starts_with("\\\\") { 2 } else { 1 };
-            out.push_str(&text[..length]);
-            text = &text[length..];
-        }
-    }
-    out + text
-}
-
 /// A certificate of a node that has expired, or soon will.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CertificateNotice {
@@ -103,14 +80,4 @@ pub struct CertificateNotice {
     pub is_unusable: bool,
     /// What is wrong, and what to do.
     pub message: String,
-}
-
-#[cfg(test)]
-#[test]
-fn only_the_escapes_of_letters_are_undone() {
-    let escaped = |text: &str| text.as_bytes().escape_ascii().to_string();
-    assert_eq!(readable(&escaped("\u{417}\u{430} \u{4e2d}.")), "\u{417}\u{430} \u{4e2d}.");
-    for text in ["\u{202e}\u{9b}\x1b[2J\n", "\\xd0\\x97", "\\"] {
-        assert_eq!(readable(&escaped(text)), escaped(text));
-    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use warlock_resp::text::decode;
 use warlock_store::Reader;
 use warlock_store::access::Access;
 use warlock_store::entry::User;
@@ -43,8 +44,9 @@ impl Shared {
 
     /// A cache has none, because it is meant to be full.
     fn memory_use(&self) -> Option<LimitUse> {
-        let (name, used, max) = ("memory".to_owned(), self.store.used_bytes(), self.memory_max());
-        let refuses = max > 0 && self.store.settings().get("maxmemory-policy") == "noeviction";
+        let (name, used, max) =
+            ("memory".to_owned(), self.store.used_bytes(), self.memory_limit()?);
+        let refuses = self.store.settings().get("maxmemory-policy") == "noeviction";
         refuses.then(|| LimitUse { name, used, max, full: used >= max, ..LimitUse::default() })
     }
 
@@ -102,7 +104,7 @@ impl Draft {
         }
         self.limits.extend(store.quotas().iter().map(|quota| LimitUse {
             name: "quota".to_owned(),
-            prefix: Some(quota.shown_prefix()),
+            prefix: Some(decode(&quota.prefix)),
             used: quota.used_bytes,
             max: quota.max_bytes,
             full: quota.is_counted && quota.used_bytes >= quota.max_bytes,

@@ -6,3 +6,4 @@ mod oracle;
 mod replies;
 mod requests;
 mod round_trip;
+mod text;

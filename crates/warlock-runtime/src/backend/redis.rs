@@ -12,6 +12,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use tokio::sync::Notify;
+use warlock_resp::text::escape;
 use warlock_store::{RedisBackend, RedisFault};
 use warlock_wal::{AnchoredPath, IDENTITY_FILE};
 
@@ -182,6 +183,10 @@ fn give_up(fault: RedisFault) -> ! {
         FAULTED.notify_one();
         thread::sleep(SHUTDOWN_TIMEOUT);
     }
-    let _ = writeln!(io::stderr(), "warlockd: the backing Redis has failed: {reason}");
+    let _ = writeln!(
+        io::stderr(),
+        "warlockd: the backing Redis has failed: {}",
+        escape(reason.to_string())
+    );
     std::process::exit(1)
 }

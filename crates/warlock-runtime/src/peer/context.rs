@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot, watch};
 use warlock_node::{BootstrapReply, JoinReply, JoinRequest, PeerFacts, Statement};
 use warlock_paxos::{Boot, InForce, Membership, MembershipRecord, Message, NodeId};
+use warlock_resp::text::escape;
 use warlock_store::Reader;
 use warlock_wal::ClusterKey;
 
@@ -90,7 +91,7 @@ impl Context {
     /// `": "` is a label of `warlock_member_trouble_seconds`, so it must not change.
     pub(super) fn report_problem(&self, node: NodeId, reason: &str) {
         // The text may come from an unauthenticated node, and terminals obey control characters.
-        self.report(PeerEvent::Refused { node, reason: reason.replace(char::is_control, " ") });
+        self.report(PeerEvent::Refused { node, reason: escape(reason) });
     }
 
     pub(super) fn report_refusal(&self, node: NodeId, reason: &dyn std::fmt::Display) {

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use warlock_node::apply::tracker::{Position, Tracker, names_at};
 use warlock_paxos::{Batch, Slot};
+use warlock_resp::text::{escape, escape_lines};
 use warlock_wal::AnchoredPath;
 
 use crate::process::{journal, log};
@@ -45,7 +46,7 @@ pub fn report_panics() {
         print(info);
         let priority = journal::prefix(tracing::Level::ERROR);
         if !priority.is_empty() {
-            let line = info.to_string().replace('\n', " ");
+            let line = escape(info.to_string().replace('\n', " "));
             let _ = writeln!(io::stderr(), "{priority}warlockd: {line}");
         }
         report();
@@ -86,7 +87,7 @@ fn announce(event: &str, slot: Slot, what: &str) {
         tracing::error!(slot, "{text}");
         log::linger();
     } else {
-        let _ = writeln!(io::stderr(), "warlockd: {text}");
+        let _ = writeln!(io::stderr(), "warlockd: {}", escape_lines(&text));
     }
 }
 

@@ -24,6 +24,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Registry, reload};
 use warlock_paxos::NodeId;
+use warlock_resp::text::{escape, escape_json};
 use warlock_settings::{LogFormat, LogLevel, LogSettings};
 
 use super::journal;
@@ -200,7 +201,10 @@ where
                 write!(writer, "{time} {on}{level:5}{off} {node} {part:8} ")?;
                 fields.write_text(&mut writer)
             }
-            LogFormat::Json => writeln!(writer, "{}", fields.into_json(&time, level, node, part)),
+            LogFormat::Json => {
+                let line = fields.into_json(&time, level, node, part).to_string();
+                writeln!(writer, "{}", escape_json(&line))
+            }
         }
     }
 }
@@ -249,13 +253,13 @@ impl Fields {
     }
 
     fn write_text(&self, writer: &mut Writer<'_>) -> fmt::Result {
-        write_clean(writer, &self.message)?;
+        writer.write_str(&escape(&self.message))?;
         for (name, value) in &self.others {
             write!(writer, " {name}=")?;
             match value.as_str().filter(|text| is_word(text)) {
                 Some(word) => writer.write_str(word)?,
                 // JSON quotes and escapes what is not a plain word.
-                None => write!(writer, "{value}")?,
+                None => writer.write_str(&escape_json(&value.to_string()))?,
             }
         }
         writeln!(writer)
@@ -304,15 +308,6 @@ impl Visit for Fields {
 /// Whether `text` can stand without quotes.
 fn is_word(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && c != '"')
-}
-
-/// Writes `text` without anything that could forge a line or drive a terminal: some of it comes
-/// from other machines.
-fn write_clean(writer: &mut Writer<'_>, text: &str) -> fmt::Result {
-    text.chars().try_for_each(|c| match c.is_control() {
-        true => write!(writer, "{}", c.escape_default()),
-        false => writer.write_char(c),
-    })
 }
 
 #[cfg(test)]

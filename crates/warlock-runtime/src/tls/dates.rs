@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use warlock_node::Date;
 use warlock_node::access::status::CertificateNotice;
+use warlock_resp::text::escape;
 
 use super::files::Loaded;
 use super::limits::{CLIENT_NOTICES_MAX, CLIENTS_MAX, NOTICE_MAX};
@@ -101,7 +102,7 @@ fn sentence(certificate: &Validity, place: &str, now: Duration) -> String {
         () if now > certificate.ends => ("expired on", certificate.ends),
         () => ("expires on", certificate.ends),
     };
-    let (subject, date) = (certificate.subject.escape_debug(), Date(date.as_secs() * 1_000_000));
+    let (subject, date) = (escape(&certificate.subject), Date(date.as_secs() * 1_000_000));
     format!("the certificate \"{subject}\" of {place} {verb} {date}")
 }
 

@@ -7,6 +7,7 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use warlock_node::Date;
+use warlock_resp::text::escape;
 use x509_parser::parse_x509_certificate;
 
 use super::{provider, subject};
@@ -22,7 +23,7 @@ pub(super) fn check(
     now: Duration,
 ) -> Result<(), String> {
     for it in new.iter().filter_map(subject::validity) {
-        let subject = it.subject.escape_debug();
+        let subject = escape(&it.subject);
         if now > it.ends {
             return Err(format!("the certificate has expired (\"{subject}\")"));
         } else if now < it.begins {
@@ -47,10 +48,7 @@ pub(super) fn check(
     let has_lost_issuer = old[1..].iter().any(|it| is_issuer(it) && is_intermediate(it));
     if (has_lost_issuer || new.len() > 1) && !new.iter().any(is_issuer) {
         let issuer = leaf.issuer().to_string();
-        return Err(format!(
-            "the chain lacks \"{}\": append that certificate",
-            issuer.escape_debug()
-        ));
+        return Err(format!("the chain lacks \"{}\": append that certificate", escape(issuer)));
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use warlock_errors::ErrorCode;
 use warlock_rdb::write::Dialect;
 use warlock_rdb::{Piece, read_pieces};
 use warlock_resp::Value;
+use warlock_resp::text::{escape, quote};
 
 use super::series::Membership;
 use super::writer::on_thread;
@@ -205,11 +206,11 @@ impl Receiver {
                         .collect(),
                 };
                 self.batch.0.push(&words);
-                let name = key[..key.len().min(200)].escape_ascii();
-                self.batch.1.push(format!("the key \"{name}\" of database {database}"));
+                let name = quote(&key[..key.len().min(200)]);
+                self.batch.1.push(format!("the key {name} of database {database}"));
             }
             Piece::Library(code) => {
-                let subject = format!("the library \"{}\"", libraries::name(&code).escape_ascii());
+                let subject = format!("the library {}", quote(libraries::name(&code)));
                 if pass == Pass::Copy {
                     self.batch.0.push(&[b"FUNCTION", b"LOAD", b"REPLACE", &code]);
                     self.batch.1.push(subject);
@@ -261,7 +262,7 @@ impl Receiver {
     }
 
     fn refused(&self, subject: &str, reply: &str) -> Failure {
-        let reply = reply.replace(char::is_control, " ");
+        let reply = escape(reply);
         let message = format!("{} refuses {subject}: {reply}", self.server.address);
         failure(message, "Nothing was copied. Remove the cause, and export again.")
     }

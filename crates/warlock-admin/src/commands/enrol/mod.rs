@@ -22,6 +22,7 @@ use rustix::fs::{FlockOperation, Mode, OFlags};
 use serde_json::json;
 use tokio::time::sleep;
 use warlock_errors::ErrorCode;
+use warlock_resp::text::escape;
 use warlock_settings::files::Content;
 
 pub(super) use self::invitation::Invitation;
@@ -32,8 +33,8 @@ use crate::machine::directory::content;
 use crate::machine::settings::{Found, NodeSettings, Written, check_data_dir};
 use crate::machine::unit::Unit;
 use crate::machine::{Account, Machine, address, create_directories, not_written};
+use crate::output::Output;
 use crate::output::failure::Failure;
-use crate::output::{Output, printable};
 
 /// Pause between two looks at a node.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -257,7 +258,7 @@ impl Enrolment {
     /// Tells people of a step that begins.
     fn step(&self, text: &str) {
         if !self.output.json {
-            self.output.remark(&printable(text), &json!({}));
+            self.output.remark(&escape(text), &json!({}));
         }
     }
 
@@ -270,7 +271,7 @@ impl Enrolment {
         if self.has_begun_to_last(reason) {
             self.step(reason);
         }
-        self.output.progress(&printable(reason));
+        self.output.progress(&escape(reason));
         sleep(PAUSE).await;
         Ok(())
     }

@@ -14,10 +14,11 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use warlock_resp::text::escape;
 
 use self::api::Api;
+use crate::output::Output;
 use crate::output::failure::Failure;
-use crate::output::{Output, printable};
 
 const CORE: &str = "api/v1";
 const APPS: &str = "apis/apps/v1";
@@ -47,7 +48,7 @@ pub(super) fn run(name: &str, replaces: bool, output: &Output) -> Result<(), Fai
     let (api, mut told) = (Api::of_this_pod()?, String::new());
     while let Err(state) = step(&api, name, replaces) {
         if state != told {
-            output.remark(&printable(&state), &json!({ "progress": state }));
+            output.remark(&escape(&state), &json!({ "progress": state }));
             told = state;
         }
         thread::sleep(PAUSE);

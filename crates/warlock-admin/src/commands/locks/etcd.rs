@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde_json::json;
 use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
+use warlock_resp::text::decode;
 
 use crate::cluster::query::describe;
 use crate::cluster::status::Status;
@@ -62,7 +63,7 @@ pub(super) async fn has_leases(client: &Client) -> Option<bool> {
 fn lock(reply: &Value) -> Option<EtcdLock> {
     let Value::Array(fields) = reply else { return None };
     let [Value::Bulk(name), Value::Array(queue)] = &fields[..] else { return None };
-    let (name, mut queue) = (String::from_utf8_lossy(name).into(), queue.iter().map(contender));
+    let (name, mut queue) = (decode(name), queue.iter().map(contender));
     Some(EtcdLock { name, holder: queue.next()??, waiters: queue.collect::<Option<_>>()? })
 }
 
@@ -73,6 +74,6 @@ fn contender(reply: &Value) -> Option<Contender> {
     else {
         return None;
     };
-    let [lease, owner] = [lease, owner].map(|it| String::from_utf8_lossy(it).into());
+    let [lease, owner] = [lease, owner].map(|it| decode(it));
     Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs(), owner })
 }

@@ -6,13 +6,14 @@ use warlock_client::{Client, Command};
 use warlock_errors::ErrorCode;
 use warlock_node::limits::HISTORY_COUNT_MAX;
 use warlock_node::statistics::lock_history::answer::{Answer, Gap, GapReason, Hold, HoldKind};
+use warlock_resp::text::escape;
 
 use crate::cli::history::HistoryRequest;
 use crate::cluster::query::{describe, parse};
 use crate::cluster::status::{Node, Status};
 use crate::cluster::survey::single_try;
 use crate::output::failure::Failure;
-use crate::output::{Output, known, printable, render};
+use crate::output::{Output, known, render};
 
 /// Holds that a terminal gets, unless `--last` says otherwise.
 const SCREEN_COUNT: usize = 50;
@@ -56,7 +57,7 @@ async fn gather(client: &Client, command: &Command, output: &Output) -> Result<A
             let command = command.clone();
             others.spawn(async move { (id, ask(&node, &command).await) });
         }),
-        Err(failure) => remark(format!("only one node was asked: {}", printable(&failure.message))),
+        Err(failure) => remark(format!("only one node was asked: {}", escape(&failure.message))),
     }
     let mut merged = own;
     for (id, answer) in others.join_all().await {
@@ -64,7 +65,7 @@ async fn gather(client: &Client, command: &Command, output: &Output) -> Result<A
             (Ok(merged), Ok(answer)) => Ok(merged.merge(answer)),
             (Err(_), Ok(answer)) => Ok(answer),
             (merged, Err(failure)) => {
-                remark(format!("n{id} has not given its record: {}", printable(&failure.message)));
+                remark(format!("n{id} has not given its record: {}", escape(&failure.message)));
                 merged
             }
         };
@@ -96,7 +97,7 @@ fn table(holds: &[Hold], has_names: bool, output: &Output) -> String {
         let (granted, token) = (seconds(known(&hold.granted)), hold.token.to_string());
         let cells =
             [&hold.name, &granted, &held, &waited, &hold.owner, &hold.user, &token, &ending(hold)];
-        table.add_row(cells[first..].iter().map(|it| printable(it)));
+        table.add_row(&cells[first..]);
     }
     render(&table)
 }
@@ -136,7 +137,7 @@ fn note(gap: &Gap) -> String {
         GapReason::Dropped => "the nodes have dropped them",
         GapReason::Count => "ask for fewer locks or a shorter time, or for more with --last",
     };
-    format!("gap: {what} may be missing {}: {why}\n", printable(&when))
+    format!("gap: {what} may be missing {}: {why}\n", escape(&when))
 }
 
 /// A date without its fraction, as in `2027-01-04 02:00:00`.

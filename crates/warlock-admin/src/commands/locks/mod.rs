@@ -16,12 +16,13 @@ use std::time::Duration;
 use serde_json::json;
 use warlock_client::{Claim, Client, Command, LockInfo, SessionInfo};
 use warlock_errors::{AdminExit, ErrorCode};
+use warlock_resp::text::decode;
 
 use self::etcd::EtcdLock;
 use crate::cli::LockAction;
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
-use crate::output::{Output, counted, printable, render, render_by_first};
+use crate::output::{Output, counted, render, render_by_first};
 
 pub(super) async fn run(
     action: &LockAction,
@@ -101,7 +102,7 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
     if output.json {
         let object = |lock: &LockInfo| {
             let (holders, waiters) = (objects(&lock.holders), objects(&lock.waiters));
-            let name = String::from_utf8_lossy(&lock.name);
+            let name = decode(&lock.name);
             json!({ "name": name, "holders": holders, "waiters": waiters })
         };
         let mut all = json!({ "locks": Vec::from_iter(locks.iter().map(object)) });
@@ -114,14 +115,14 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
     for lock in locks {
         for claim in lock.holders.iter().chain(&lock.waiters) {
             table.add_row([
-                printable(&String::from_utf8_lossy(&lock.name)),
+                decode(&lock.name),
                 if claim.token.is_some() { "holds" } else { "waits" }.to_owned(),
                 match claim.permits {
                     None => "shared".to_owned(),
                     Some(1) => "exclusive".to_owned(),
                     Some(count) => format!("{count} permits"),
                 },
-                printable(&claim.owner),
+                claim.owner.clone(),
                 claim.token.map_or_else(|| "-".to_owned(), |token| token.to_string()),
                 time(claim.age),
                 claim.ttl.map_or_else(|| "-".to_owned(), time),
@@ -131,10 +132,10 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
     for lock in of_etcd {
         for (place, contender) in [&lock.holder].into_iter().chain(&lock.waiters).enumerate() {
             table.add_row([
-                printable(&lock.name),
+                lock.name.clone(),
                 if place == 0 { "holds" } else { "waits" }.to_owned(),
                 "etcd".to_owned(),
-                printable(&contender.owner),
+                contender.owner.clone(),
                 if place == 0 { contender.revision.to_string() } else { "-".to_owned() },
                 "-".to_owned(),
                 time(Duration::from_millis(contender.ttl_ms)),
@@ -164,7 +165,7 @@ fn show_sessions(sessions: &[SessionInfo], output: &Output) {
         let held = session.claims.iter().filter(|claim| claim.token.is_some()).count();
         table.add_row([
             session.id.to_string(),
-            printable(&session.name),
+            session.name.clone(),
             held.to_string(),
             (session.claims.len() - held).to_string(),
             time(session.age),
@@ -184,7 +185,7 @@ fn objects(claims: &[Claim]) -> Vec<serde_json::Value> {
             "session": claim.session.map(|id| id.0),
             "age_ms": claim.age.as_millis(),
             "ttl_ms": claim.ttl.map(|ttl| ttl.as_millis()),
-            "names": Vec::from_iter(claim.names.iter().map(|name| String::from_utf8_lossy(name))),
+            "names": Vec::from_iter(claim.names.iter().map(|name| decode(name))),
         })
     };
     claims.iter().map(object).collect()

@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Error, Guard, LockInfo, Loss, Options, Session};
 use warlock_errors::ErrorCode;
+use warlock_resp::text::escape;
 
 use super::channel::Report;
 use super::hold::Hold;
@@ -17,8 +18,8 @@ use super::program::Program;
 use super::watchdog::FORWARDED;
 use crate::cli::LockRequest;
 use crate::commands::signals::{Signals, ended_by};
+use crate::output::Output;
 use crate::output::failure::Failure;
-use crate::output::{Output, printable};
 
 /// The program is killed when one part in this many of the TTL is left: dying takes time too.
 const KILL_PARTS: u32 = 20;
@@ -224,7 +225,7 @@ async fn stopped(guard: &Guard, reason: Loss, usual: Duration) -> Failure {
 }
 
 fn waiting_for(processes: &[(i32, String)]) -> String {
-    let all = processes.iter().map(|(id, name)| format!("{} ({id})", printable(name)));
+    let all = processes.iter().map(|(id, name)| format!("{} ({id})", escape(name)));
     let all = Vec::from_iter(all).join(", ");
     format!("the program has ended; holding the lock until its descendants have ended: {all}")
 }
@@ -257,7 +258,7 @@ async fn not_granted(request: &LockRequest, client: &Client, usual: Duration) ->
     } else {
         "was not granted in time"
     };
-    Failure::new(ErrorCode::LockBusy, format!("the lock {} {how}{holder}", request.name))
+    Failure::new(ErrorCode::LockBusy, format!("the lock {} {how}{holder}", escape(&request.name)))
 }
 
 pub(super) fn not_started(error: &io::Error) -> Failure {

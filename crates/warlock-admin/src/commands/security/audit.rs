@@ -6,7 +6,7 @@ use warlock_client::Client;
 
 use crate::cluster::query::{parse, warlock};
 use crate::output::failure::Failure;
-use crate::output::{Output, printable, render};
+use crate::output::{Output, render};
 
 /// One act. Its JSON form is a public interface.
 #[derive(Debug, Deserialize, Serialize)]
@@ -32,7 +32,7 @@ pub(in crate::commands) async fn audit(
     for Record { slot, date, node, user, address, act, .. } in &records {
         let [user, address] = [user, address].map(|it| it.as_deref().unwrap_or("-"));
         let (slot, node) = (format!("s{slot}"), format!("n{node}"));
-        table.add_row([date, &slot, &node, user, address, act].map(printable));
+        table.add_row([date, &slot, &node, user, address, act]);
     }
     let text = if records.is_empty() { "no act is on record\n".to_owned() } else { render(&table) };
     output.show(&json!({ "records": records }), &text);

@@ -7,6 +7,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use warlock_client::{Client, Credentials};
 use warlock_errors::ErrorCode;
+use warlock_resp::text::escape;
 
 use super::report::{Report, Reports};
 use super::{await_keys, require_all_up, text_of};
@@ -14,8 +15,8 @@ use crate::cli::Arguments;
 use crate::cluster::login::{credentials, unusable};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
+use crate::output::Output;
 use crate::output::failure::Failure;
-use crate::output::{Output, printable};
 
 pub(super) async fn init(
     file: &Path,
@@ -58,7 +59,7 @@ pub(super) async fn init(
         let text = "the node has its own certificate: add --tls-ca or rediss:// to --credentials";
         output.remark(&format!("note: {text}"), &json!({ "note": text }));
     }
-    let (fingerprint, name) = (printable(&report.authority.unwrap_or_default()), file.display());
+    let (fingerprint, name) = (escape(report.authority.unwrap_or_default()), file.display());
     let text = format!(
         "The cluster has a certificate authority, and its peer links are encrypted.\n\
          fingerprint: {fingerprint}\n\

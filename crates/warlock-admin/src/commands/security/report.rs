@@ -7,13 +7,14 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use warlock_client::Client;
 use warlock_errors::ErrorCode;
+use warlock_resp::text::escape;
 
 use super::names;
 use crate::cluster::query::{describe, parse, warlock};
 use crate::cluster::status::Status;
 use crate::cluster::survey::single_try;
+use crate::output::counted;
 use crate::output::failure::Failure;
-use crate::output::{counted, printable};
 
 /// The reply of one node.
 #[derive(Debug, Deserialize)]
@@ -58,7 +59,7 @@ impl Report {
         let node = self.node;
         let clients = |what, it: &Stragglers| {
             let (count, examples) = (counted(it.count, "client"), it.examples.join(", "));
-            (it.count > 0).then(|| printable(&format!("n{node}: {count} {what}: {examples}")))
+            (it.count > 0).then(|| escape(format!("n{node}: {count} {what}: {examples}")))
         };
         let peers = names(self.plain_peers.iter().copied());
         let lines = [
@@ -91,7 +92,7 @@ impl Reports {
                     all.push(report);
                 }
                 Ok(_) => _ = unreached.insert(id, "its address leads to another node".to_owned()),
-                Err(failure) => _ = unreached.insert(id, printable(&failure.message)),
+                Err(failure) => _ = unreached.insert(id, escape(&failure.message)),
             }
         }
         all.sort_by_key(|it| it.node);
@@ -166,12 +167,12 @@ impl Reports {
         let rows = authorities.into_iter().filter_map(|(name, it)| Some((name, it.as_ref()?)));
         let rows = rows.chain([("user default", &asked.default_user)]);
         let rows = rows.chain(asked.policy.iter().map(|(name, value)| (name.as_str(), value)));
-        lines.extend(rows.map(|(name, value)| printable(&format!("{name:22} {value}"))));
+        lines.extend(rows.map(|(name, value)| escape(format!("{name:22} {value}"))));
         let lacking = asked.waiting_for.as_ref().and_then(|it| names(it.iter().copied()));
         let mut notes = Vec::from_iter(lacking.map(|it| format!("new keys are waiting for {it}")));
         notes.extend(obstacles);
         for Report { node, warnings, .. } in &self.all {
-            notes.extend(warnings.iter().map(|it| printable(&format!("n{node}: warning: {it}"))));
+            notes.extend(warnings.iter().map(|it| escape(format!("n{node}: warning: {it}"))));
         }
         lines.extend((!notes.is_empty()).then(String::new).into_iter().chain(notes));
         lines.join("\n") + "\n"

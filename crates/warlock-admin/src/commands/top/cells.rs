@@ -52,23 +52,6 @@ fn fitted(text: &str, width: u16) -> String {
     start.into_iter().chain(['\u{2026}']).chain(end.into_iter().rev()).collect()
 }
 
-/// A text of a client or a node. Control characters, invisible ones and bytes that are not UTF-8
-/// are escaped.
-pub(super) fn plain(text: impl AsRef<[u8]>) -> String {
-    let mut shown = String::new();
-    for chunk in text.as_ref().utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match u8::try_from(letter) {
-                Ok(b' '..=b'~') => shown.push(letter),
-                Ok(byte @ ..0x80) => shown.extend(byte.escape_ascii().map(char::from)),
-                Ok(_) | Err(_) => shown.extend(letter.escape_debug()),
-            }
-        }
-        shown.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    shown
-}
-
 pub(super) fn rate(per_second: f64) -> String {
     match per_second {
         ..100_000.0 => format!("{per_second:.0}"),
@@ -97,13 +80,6 @@ pub(super) fn span(millis: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_what_a_terminal_would_hide_or_obey_is_escaped() {
-        assert_eq!(plain("a 'b' \u{e9}\u{65e5}"), "a 'b' \u{e9}\u{65e5}");
-        assert_eq!(plain("\x1b[2J\n\u{9b}\u{202e}"), r"\x1b[2J\n\u{9b}\u{202e}");
-        assert_eq!(plain(b"b\xff"), r"b\xff");
-    }
 
     #[test]
     fn a_long_name_keeps_both_its_ends() {

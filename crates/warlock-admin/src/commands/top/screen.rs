@@ -9,8 +9,9 @@ use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, StatefulWidget, TableState, Widget, Wrap};
 use warlock_node::statistics::history::Percentiles;
+use warlock_resp::text::escape;
 
-use super::cells::{micros, plain, rate, span, table};
+use super::cells::{micros, rate, span, table};
 use super::model::{Lock, NodeRow, Request, Sample};
 use super::poll::LOCKS_MAX;
 use super::selection::{Order, Selection};
@@ -28,7 +29,7 @@ const OLD_MS: u64 = 1500;
 pub(super) fn text(sample: &Sample) -> String {
     let owners = |lock: &Lock| lock.holders.first().map_or(0, |it| it.owner.len());
     let names =
-        sample.locks.iter().map(|it| (plain(&it.name).len() * 5 / 3).max(owners(it) * 5 / 2));
+        sample.locks.iter().map(|it| (escape(&it.name).len() * 5 / 3).max(owners(it) * 5 / 2));
     let columns = 34 + names.max().unwrap_or(0).max(46);
     let rows = sample.nodes.len() + sample.locks.len().max(2) * 5 / 4 + usize::from(SHORT) - 4;
     let [columns, rows] =
@@ -77,11 +78,11 @@ pub(super) fn draw(
     }
     let [commands, events] = Layout::horizontal([Length(30), Fill(1)]).spacing(3).areas(bottom);
     let rows =
-        sample.commands.iter().map(|it| [plain(&it.name), rate(it.per_second)].map(Span::from));
+        sample.commands.iter().map(|it| [escape(&it.name), rate(it.per_second)].map(Span::from));
     let unknown = sample.commands.is_empty().then(|| ["not known".dim(), "".into()]);
     let columns = [("COMMAND", Fill(1)), (">CALLS/S", Length(8))];
     Widget::render(table(commands.width, columns, rows.chain(unknown)), commands, buffer);
-    let rows = sample.events.iter().map(|it| [span(it.ago_ms), plain(&it.text)].map(Span::from));
+    let rows = sample.events.iter().map(|it| [span(it.ago_ms), escape(&it.text)].map(Span::from));
     let columns = [(">AGO", Length(7)), ("EVENT", Fill(1))];
     Widget::render(table(events.width, columns, rows), events, buffer);
     if let Some(selection) = selection {
@@ -98,12 +99,12 @@ fn draw_head(sample: &Sample, area: Rect, buffer: &mut Buffer) {
     let master = sample.master.map_or("no master".to_owned(), |id| format!("master n{id}"));
     let facts = sample
         .node
-        .map(|id| format!("cluster {}, {master}, seen by n{id}", plain(&sample.cluster)));
+        .map(|id| format!("cluster {}, {master}, seen by n{id}", escape(&sample.cluster)));
     let mut facts = Line::from(facts.unwrap_or_default());
     if sample.age_ms >= OLD_MS {
         facts.push_span(format!(" {} ago", span(sample.age_ms)).yellow());
     }
-    let lines = vec![facts, Line::from(plain(&sample.verdict)).fg(color).bold()];
+    let lines = vec![facts, Line::from(escape(&sample.verdict)).fg(color).bold()];
     Paragraph::new(lines).wrap(Wrap { trim: true }).render(area, buffer);
 }
 
@@ -111,11 +112,11 @@ fn draw_nodes(nodes: &[NodeRow], area: Rect, buffer: &mut Buffer) {
     let row = |node: &NodeRow| {
         let rates = node.report.as_ref().and_then(|it| it.rates);
         let p99 = |it: Option<Percentiles>| known(it.map(|it| micros(it.p99_us)));
-        let role = Span::from(plain(&node.role));
+        let role = Span::from(escape(&node.role));
         [
             format!("n{}", node.id).into(),
             if node.role == "master" { role.bold() } else { role },
-            plain(&node.state).fg(if node.state == "up" { Color::Green } else { Color::Red }),
+            escape(&node.state).fg(if node.state == "up" { Color::Green } else { Color::Red }),
             known(node.lag),
             known(rates.map(|it| rate(it.reads))),
             known(rates.map(|it| rate(it.writes))),
@@ -161,7 +162,7 @@ fn draw_locks(
     line.render(title, buffer);
     if sample.locks.is_empty() {
         let text = match (&sample.locks_error, selection.is_some_and(|it| !it.filter.is_empty())) {
-            (Some(error), _) => format!("Not known: {}", plain(error)),
+            (Some(error), _) => format!("Not known: {}", escape(error)),
             (None, true) => "No lock with waiters matches the filter.".to_owned(),
             (None, false) if sample.lock_totals.is_some_and(|it| it.etcd_waiting > 0) => {
                 "Clients of etcd wait: `warlock-admin locks` lists them.".to_owned()
@@ -173,11 +174,11 @@ fn draw_locks(
     let row = |lock: &Lock| {
         let holder = lock.holders.first();
         let owner = match lock.holder_count {
-            ..=1 => known(holder.map(|it| plain(&it.owner))),
+            ..=1 => known(holder.map(|it| escape(&it.owner))),
             count => counted(count, "holder").into(),
         };
         let (age, wait) = (known(holder.map(|it| span(it.age_ms))), span(lock.longest_wait_ms()));
-        [plain(&lock.name).into(), owner, age, lock.waiter_count.to_string().into(), wait.into()]
+        [escape(&lock.name).into(), owner, age, lock.waiter_count.to_string().into(), wait.into()]
     };
     let columns = [
         ("LOCK", Fill(3)),
@@ -199,16 +200,16 @@ fn draw_locks(
 fn draw_queue(lock: &Lock, scroll: usize, [title, area]: [Rect; 2], buffer: &mut Buffer) {
     let counts = [counted(lock.holder_count, "holder"), counted(lock.waiter_count, "waiter")];
     let mut line =
-        Line::from_iter([plain(&lock.name).bold(), format!(": {}", counts.join(", ")).into()]);
+        Line::from_iter([escape(&lock.name).bold(), format!(": {}", counts.join(", ")).into()]);
     let listed = lock.holders.len().max(lock.waiters.len());
     if lock.holder_count.max(lock.waiter_count) > listed as u64 {
         line.push_span(format!("; the first {listed} are listed"));
     }
     line.render(title, buffer);
     let row = |(place, it): (String, &Request)| {
-        let user = it.user.as_ref().map_or("(deleted)".to_owned(), plain);
+        let user = it.user.as_ref().map_or("(deleted)".to_owned(), escape);
         let (age, ttl) = (span(it.age_ms).into(), known(it.ttl_ms.map(span)));
-        [place.into(), plain(&it.owner).into(), user.into(), known(it.token), age, ttl]
+        [place.into(), escape(&it.owner).into(), user.into(), known(it.token), age, ttl]
     };
     let held = |it: &Request| if it.token.is_some() { "holds" } else { "reserved" }.to_owned();
     let holders = lock.holders.iter().map(|it| (held(it), it));
@@ -231,7 +232,7 @@ fn help(selection: &Selection) -> Line<'static> {
         Order::Waiters => "waiters",
         Order::Name => "name",
     };
-    let filter = plain(&selection.filter);
+    let filter = escape(&selection.filter);
     let keys = match () {
         () if selection.is_open => {
             vec![("Up/Down", "scroll".into()), ("Esc", "back".into()), ("q", "quit".into())]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use warlock_client::Error;
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
+use warlock_resp::text::escape;
 
 use super::Source;
 use crate::import::cluster::Cluster;
@@ -45,8 +46,7 @@ impl Users {
         let replaced = Vec::from_iter(items(&present).iter().map(bytes).filter(is_replaced));
         if !replaced.is_empty() {
             let names = replaced.join(&b", "[..]);
-            warnings
-                .push(format!("these users of the cluster are replaced: {}", names.escape_ascii()));
+            warnings.push(format!("these users of the cluster are replaced: {}", escape(names)));
         }
         if theirs.get(DEFAULT).is_some_and(|rules| words(rules).any(|it| it.starts_with(b"#"))) {
             warnings.push(
@@ -144,7 +144,7 @@ impl Transfer<'_> {
                 known.extend(self.is_known(&command)?.then_some(command));
             }
         }
-        self.skipped.note(Reason::RuleLacking, &rule.escape_ascii().to_string(), 0, self.name);
+        self.skipped.note(Reason::RuleLacking, &escape(rule), 0, self.name);
         Ok(known)
     }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep, timeout};
 use warlock_client::internal::{App, AppFiles, Existing};
+use warlock_resp::text::escape_lines;
 use warlock_runtime::process::shutdown::Shutdown;
 
 use self::child::{Child, Exit};
@@ -325,5 +326,5 @@ fn say(line: &str) {
 }
 
 fn complain(line: &str) {
-    _ = writeln!(io::stderr(), "warlockd app: {line}");
+    _ = writeln!(io::stderr(), "warlockd app: {}", escape_lines(line));
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use warlock_apps::local::discovery::{Record, Responder};
+use warlock_resp::text::escape;
 
 use super::machine::Machine;
 use super::{AppOptions, POLL, REPORTED_EVERY, complain};
@@ -216,7 +217,7 @@ impl Finder {
             if let Some(Record { name, .. }) = records.first().filter(|_| machine.is_new())
                 && !records.iter().any(|record| record.name == machine.name())
             {
-                let name = name.escape_debug();
+                let name = escape(name);
                 return Err(Failure::usage(&format!(
                     "the token is for {name}: pass --name {name}"
                 )));

@@ -25,6 +25,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 use warlock_errors::ErrorCode;
 use warlock_paxos::Ballot;
+use warlock_resp::text::escape_lines;
 use warlock_runtime::process::shutdown::Shutdown;
 use warlock_settings::redis::setting_of;
 use warlock_settings::{GatewaySettings, Layers};
@@ -528,7 +529,7 @@ fn say(line: &str) {
 }
 
 fn complain(line: &str) {
-    let _ = writeln!(io::stderr(), "warlockd dev: {line}");
+    let _ = writeln!(io::stderr(), "warlockd dev: {}", escape_lines(line));
 }
 
 #[cfg(test)]

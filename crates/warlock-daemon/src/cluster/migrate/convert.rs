@@ -4,6 +4,7 @@ use std::error::Error;
 
 use warlock_node::{Bootstrap, RecoveryOptions, incarnation_of};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, Slot};
+use warlock_resp::text::escape;
 use warlock_runtime::backend::redis;
 use warlock_runtime::process::clock;
 use warlock_settings::Settings;
@@ -129,7 +130,7 @@ fn load(
 }
 
 fn refusal(database: u8, key: &[u8], reason: &str) -> Box<dyn Error> {
-    let key = key.escape_ascii();
+    let key = escape(key);
     format!("key \"{key}\" in database {database} cannot be stored: {reason}. Nothing was changed")
         .into()
 }

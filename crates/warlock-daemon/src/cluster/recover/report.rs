@@ -5,7 +5,7 @@ use std::fmt::{self, Formatter};
 use warlock_node::{Date, Dropped, Excerpt};
 use warlock_store::LockClaim;
 
-use crate::cluster::listing::{Line, Word};
+use crate::cluster::listing::{Line, field};
 
 pub(super) fn write(dropped: &Dropped, f: &mut Formatter<'_>) -> fmt::Result {
     let first = dropped.slots.start;
@@ -82,9 +82,9 @@ fn write_claims(title: &str, claims: &[&LockClaim], f: &mut Formatter<'_>) -> fm
     }
     writeln!(f, "{title}: {}", claims.len())?;
     for LockClaim { names, owner, token } in claims.iter().take(Excerpt::LENGTH) {
-        let names = Vec::from_iter(names.iter().map(|name| Word(name).to_string())).join(" ");
+        let names = Vec::from_iter(names.iter().map(|name| field(name))).join(" ");
         let token = token.map(|token| format!(", token {token}")).unwrap_or_default();
-        writeln!(f, "  {names} (for {}{token})", Word(owner))?;
+        writeln!(f, "  {names} (for {}{token})", field(owner))?;
     }
     match claims.len().saturating_sub(Excerpt::LENGTH) {
         0 => Ok(()),

@@ -10,6 +10,7 @@ use warlock_data::base::deadline::Deadline;
 use warlock_data::base::limits::DATABASES;
 use warlock_rdb::write::{Encoder, Layout, StreamNode};
 use warlock_rdb::{Error, Event, Score, StreamHead, StreamId, ValueType};
+use warlock_resp::text::escape;
 
 use super::spool::Spool;
 use super::{Output, incomplete, malformed, take};
@@ -163,7 +164,7 @@ impl Draft {
                 self.stream.visit_group(&event, &mut body)?;
             }
             Event::TooLong => {
-                let key = self.key.escape_ascii();
+                let key = escape(&self.key);
                 return Err(io::Error::other(format!("\"{key}\" has a string above 128 MiB")));
             }
             Event::End => {

@@ -1,6 +1,7 @@
 //! What an export has written, and what an RDB file cannot hold.
 
 use warlock_data::access::{Access, Declarations, Fingerprint, Ports};
+use warlock_resp::text::quote;
 
 use crate::keyspace::settings::{
     BUDGET, CLOCK_FREE_READS, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings,
@@ -80,8 +81,7 @@ impl Exported {
         const LENGTH_MAX: usize = 200;
         self.padded_streams += 1;
         if self.padded_names.len() < NAMES_MAX {
-            self.padded_names
-                .push(format!("\"{}\"", name[..name.len().min(LENGTH_MAX)].escape_ascii()));
+            self.padded_names.push(quote(&name[..name.len().min(LENGTH_MAX)]));
         }
     }
 

@@ -16,6 +16,7 @@ use crate::api::replies::UNKNOWN;
 use crate::api::worker::{Answer, Bulletin, Chunk};
 use crate::apply::tracker::{Tracker, Untracked, command_names};
 use crate::statistics::Remarks;
+use crate::util::escapes::readable;
 
 /// The replies that are on their way to the workers, or still owed.
 #[derive(Debug)]
@@ -66,7 +67,7 @@ impl Delivery {
             if let (Event::Logged(line) | Event::Audited(_, line), Some(slot)) =
                 (event, self.logged_slot)
             {
-                tracing::warn!(slot = slot.position(), "{line}");
+                tracing::warn!(slot = slot.position(), "{}", readable(line));
             } else if let Event::Dropped { connection, entry, .. } = event {
                 self.owed.take(*connection, *entry);
             }

@@ -5,6 +5,7 @@ mod names;
 use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
+use warlock_resp::text::escape;
 use warlock_store::access::{
     Access, Account, Act, CATEGORIES, Change, REVOKED, Selector, UsersChange, without_secrets,
 };
@@ -86,7 +87,7 @@ fn delete_users(call: &mut Call<'_>) -> Outcome {
     }
     let names = call.args.rest().filter_map(|name| String::from_utf8(name.to_vec()).ok());
     let names: Vec<String> = names.collect();
-    let text = format!("ACL DELUSER {}", names.join(" ").replace(char::is_control, " "));
+    let text = format!("ACL DELUSER {}", escape(names.join(" ")));
     call.act(text, vec![Change::Users(UsersChange::Delete(names))])
 }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use warlock_resp::decimal;
+use warlock_resp::text::decode;
 
 use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Kind, Needs, Row, family, reply_help, subcommand};
@@ -53,8 +54,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .kind(Kind::Diagnostic).kind(Kind::AfterBootstrap)
         .needs(Needs::Quorum),
     row("warlock|snapshot", 2, snapshot, "Have this node take a snapshot, and do not wait"),
-    operation("warlock|backup", -2, "Take a snapshot to be copied, or return a part of it")
-        .usage("[slot offset]"),
+    operation("warlock|backup", -2, "Take a snapshot, return a part of it, or confirm its copy")
+        .usage("[slot offset | CONFIRM]"),
     operation("warlock|reset", 2, "Have this node forget its data and get it from the others")
         .kind(Kind::Diagnostic),
     operation("warlock|upgrade", 3, "").usage("FINISH")
@@ -117,7 +118,7 @@ fn audit(call: &mut Call<'_>) -> Outcome {
     let most = match call.args.rest().collect::<Vec<_>>()[..] {
         [] => usize::MAX,
         [verb, text] if verb.eq_ignore_ascii_case(b"NOTE") => {
-            return call.act(format!("WARLOCK AUDIT NOTE {}", shown(text)), Vec::new());
+            return call.act(format!("WARLOCK AUDIT NOTE {}", decode(text)), Vec::new());
         }
         [count] => decimal::parse(count)
             .and_then(|it| usize::try_from(it).ok())

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use warlock_paxos::{Instant, LogTime, Span};
+use warlock_resp::text::decode;
 use warlock_store::Context;
 
 use super::registry::Client;
@@ -87,8 +88,8 @@ impl Denials {
             let name = if denied.is_user_known { &user[..] } else { b"(unknown)" };
             tracing::warn!(
                 reason = kind.name(),
-                user = %name.escape_ascii(),
-                object = %object.escape_ascii(),
+                user = decode(name),
+                object = decode(&object),
                 address = client.map(|it| tracing::field::display(it.peer())),
                 omitted,
                 "denied a client: see ACL LOG"

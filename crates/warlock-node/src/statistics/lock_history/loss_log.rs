@@ -1,5 +1,6 @@
 //! Logs each lock that was lost, and sums up a flood (H4).
 
+use warlock_resp::text::{escape, quote};
 use warlock_store::HoldEnd;
 
 use super::record::{Notes, Record};
@@ -27,9 +28,8 @@ impl LossLog {
             self.began_ms = record.head.date_ms;
         }
         self.lines += 1;
-        let names = Vec::from_iter(record.names().map(|it| format!("\"{}\"", it.escape_ascii())));
-        let [owner, user] =
-            [record.owner(), Notes::decode(record.notes).user].map(<[u8]>::escape_ascii);
+        let names = Vec::from_iter(record.names().map(quote));
+        let [owner, user] = [record.owner(), Notes::decode(record.notes).user].map(escape);
         let held = record.head.held_ms().map_or_else(String::new, |ms| format!(" after {ms} ms"));
         let (names, token, cause) = (names.join(" "), record.head.token, end.name());
         Some(format!(

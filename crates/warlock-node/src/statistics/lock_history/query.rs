@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use warlock_resp::text::decode;
 use warlock_store::access::Access;
 use warlock_store::{Clock, LockHolder, LockSight, push_word};
 
@@ -169,13 +170,12 @@ fn add_grants(found: &mut [Found<'_>], chunks: &[(u64, Chunk)]) {
 }
 
 fn describe((record, name): Found<'_>) -> Hold {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let given = |bytes: &[u8]| (!bytes.is_empty()).then(|| text(bytes));
+    let given = |bytes: &[u8]| (!bytes.is_empty()).then(|| decode(bytes));
     let (head, notes) = (record.head, Notes::decode(record.notes));
     Hold {
-        name: text(name),
-        owner: text(record.owner()),
-        user: text(notes.user),
+        name: decode(name),
+        owner: decode(record.owner()),
+        user: decode(notes.user),
         token: head.token,
         granted: head.granted_ms.map(date),
         waited_ms: head.waited_ms,

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use warlock_resp::text::escape;
 use warlock_wal::AnchoredPath;
 
 /// In the directory of the backing Redis. It has a byte for each crash.
@@ -47,7 +48,7 @@ fn writer(rdb: &[u8]) -> Option<String> {
     const HEAD: usize = 11;
     [("redis-ver", "Redis"), ("valkey-ver", "Valkey")].into_iter().find_map(|(field, name)| {
         let (length, rest) = rdb.get(HEAD..)?.strip_prefix(field.as_bytes())?.split_first()?;
-        Some(format!("{name} {}", rest.get(..usize::from(*length))?.escape_ascii()))
+        Some(format!("{name} {}", escape(rest.get(..usize::from(*length))?)))
     })
 }
 

@@ -1,6 +1,7 @@
 //! `CONFIG SET`: checks every parameter of the request, and then changes all of them.
 
 use warlock_paxos::{Slot, Span};
+use warlock_resp::text::quote;
 use warlock_resp::{ReplyWriter, units};
 use warlock_store::{ClockFreeReads, Settings, access};
 
@@ -153,7 +154,7 @@ impl Plan {
             Change::Cluster
                 if name == "maxmemory"
                     && node.shared.store.setting(|it| it.memory_max).is_none()
-                    && is_same(value, &current) =>
+                    && is_same(value, &node.front.limits.data.to_string()) =>
             {
                 return Ok(());
             }
@@ -225,7 +226,7 @@ fn unknown(name: &str) -> String {
 fn audit_text(parameters: &[(Entry, &[u8])]) -> String {
     let pairs = parameters.iter().map(|(entry, value)| match entry.name() {
         name @ security::PASSWORD if !value.is_empty() => format!(" {name} (redacted)"),
-        name => format!(" {name} \"{}\"", value.escape_ascii()),
+        name => format!(" {name} {}", quote(value)),
     });
     format!("CONFIG SET{}", pairs.collect::<String>())
 }

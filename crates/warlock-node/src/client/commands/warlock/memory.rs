@@ -1,5 +1,6 @@
 //! Measures the `memory` object of `WARLOCK STATUS`.
 
+use warlock_resp::text::decode;
 use warlock_store::access::Account;
 
 use crate::api::shared::Shared;
@@ -15,12 +16,12 @@ impl MemoryStatus {
         let feeds = account.map(|account| memory.feeds_shown_to(account)).unwrap_or_default();
         let largest = feeds.into_iter().take(FEEDS_NAMED).map(|feed| FeedStatus {
             db: feed.db,
-            name: String::from_utf8_lossy(feed.name).into_owned(),
+            name: decode(feed.name),
             bytes: feed.bytes,
         });
         Self {
             used_bytes: memory.total(),
-            max_bytes: Some(shared.memory_max()).filter(|bytes| (1..u64::MAX).contains(bytes)),
+            max_bytes: shared.memory_limit(),
             keys_bytes: memory.keys,
             feeds_bytes: memory.feeds,
             object_history_bytes: memory.object_history,
