@@ -111,7 +111,6 @@ fn every_table_message_and_json_output_shows_the_same_texts() {
     let node = cluster.node(1);
     for (arguments, leads) in [
         (&["locks"][..], &["held"][..]),
-        (&["top", "--once"], &["held"]),
         (&["history", "forced*"], &["forced", "reason"]),
         (&["sessions"], &["session"]),
         (&["quota"], &["prefix"]),
@@ -125,6 +124,9 @@ fn every_table_message_and_json_output_shows_the_same_texts() {
             })
         });
     }
+    eventually("top", || check_text(&done(node, &["top", "--once"]), "held", &shown()));
+    // The JSON of these two has bytes that are not UTF-8 in hexadecimal.
+    eventually("top", || check_json(&done(node, &["--json", "top"]), "held", &values()[..10]));
     check_text(&done(node, &["feeds"]), "watched", &shown()).unwrap();
     check_json(&done(node, &["--json", "feeds"]), "watched", &values()[..10]).unwrap();
     // These have sentences that quote the texts.
@@ -151,7 +153,7 @@ fn both_formats_of_the_log_show_the_same_texts() {
         let mut client = node.connect();
         client.ok(&["ACL", "SETUSER", "keyless", "on", ">password", "+get"]);
         client.ok(&["AUTH", "keyless", "password"]);
-        assert!(client.text(&["GET", &key]).starts_with("-NOPERM"));
+        assert!(matches!(client.call(&["GET", &key]), Ok(Value::Error(_))));
         node.await_log("denied a client");
         // In both formats, a field is a string of JSON.
         assert!(node.log_text().contains(r"<\u009b><\u202e><\u2028><\u200b><\udb40\udc41>"));

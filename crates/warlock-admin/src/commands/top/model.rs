@@ -202,7 +202,10 @@ impl Model {
 }
 
 fn status_of(answer: &Answer) -> Option<Status> {
-    Status::deserialize(&answer.overview.status).ok()
+    // Unlike `WARLOCK STATUS`, an overview does not say what reads rest on.
+    let mut status = answer.overview.status.clone();
+    status.as_object_mut()?.entry("reads").or_insert_with(|| "".into());
+    Status::deserialize(status).ok()
 }
 
 fn busiest(answers: &[&Answer]) -> Vec<CommandRate> {
