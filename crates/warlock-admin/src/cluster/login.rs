@@ -35,7 +35,8 @@ pub(crate) fn explain_refusal(failure: Failure, login: &Login) -> Failure {
         let message = format!("the client certificate does not log in {user}");
         return Failure::new(code, message).advise(
             "Check that the user exists and is on, and that the cluster setting \
-             tls-auth-clients-user is CN or URI. Or put its password into WARLOCK_PASSWORD.",
+             tls-auth-clients-user is CN or URI. If the user was deleted or reset, its earlier \
+             certificates are revoked: issue a new one. Or put its password into WARLOCK_PASSWORD.",
         );
     }
     failure
