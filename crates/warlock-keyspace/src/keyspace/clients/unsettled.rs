@@ -131,11 +131,7 @@ impl UnsettledKeys {
             return false;
         }
         let is_listed = |key: u64| self.index.lock().by_key.has(key, rank, &is_awaited);
-        if is_listed(search.key) || self.nearest_keys(search, blocked).0.into_iter().any(is_listed)
-        {
-            return true;
-        }
-        let (keys, _) = search.run_now(Depth::Full, blocked);
+        let Some(keys) = search.keys_unless(is_listed, blocked) else { return true };
         self.intersects(component, &keys, rank, is_awaited, blocked)
     }
 
@@ -143,14 +139,11 @@ impl UnsettledKeys {
     pub(crate) fn next_rank(&self, search: Search, blocked: &BlockedClients) -> u64 {
         let (component, mut index) = (self.components.of(search.key), self.index.lock());
         let bound = index.by_component.next_rank(component);
-        let listed = |keys: &BTreeSet<u64>| {
-            keys.iter().map(|key| index.by_key.next_rank(*key)).fold(0, u64::max)
-        };
-        if bound == 0 || listed(&self.nearest_keys(search, blocked).0) == bound {
+        let listed = |key: u64| index.by_key.next_rank(key);
+        let Some(keys) = search.keys_unless(|key| listed(key) == bound, blocked) else {
             return bound;
-        }
-        let (keys, _) = search.run_now(Depth::Full, blocked);
-        let mut next = listed(&keys);
+        };
+        let mut next = keys.iter().copied().map(listed).fold(0, u64::max);
         for node in Vec::from_iter(index.by_component.nodes(component)) {
             while let Some((rank, subject)) = index.last_partial(component, node, next..u64::MAX) {
                 if self.complete(&mut index, subject, &keys, blocked) {
@@ -183,7 +176,7 @@ impl UnsettledKeys {
     fn nearest_keys(&self, search: Search, blocked: &BlockedClients) -> (BTreeSet<u64>, bool) {
         match self.components.is_isolated(search.key) {
             true => (BTreeSet::from([search.key]), true),
-            false => search.run_now(Depth::Nearest, blocked),
+            false => search.run(Depth::Nearest, |key| blocked.queue_with_links(search.front(key))),
         }
     }
 

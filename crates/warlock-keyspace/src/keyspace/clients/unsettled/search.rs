@@ -45,6 +45,31 @@ impl Search {
     where
         Queue: Iterator<Item = (&'a Waiter, Option<&'a Link>)>,
     {
+        self.walk(depth, queue, |_| false).expect("no key ends this search")
+    }
+
+    /// The hashes of all keys in the present queues; `None` as soon as one of them `is_goal`.
+    pub(super) fn keys_unless(
+        self,
+        is_goal: impl Fn(u64) -> bool,
+        blocked: &BlockedClients,
+    ) -> Option<BTreeSet<u64>> {
+        let queue = |key| blocked.queue_with_links(self.front(key));
+        self.walk(Depth::Full, queue, is_goal).map(|(keys, _)| keys)
+    }
+
+    fn walk<'a, Queue>(
+        self,
+        depth: Depth,
+        queue: impl Fn(u64) -> Queue,
+        is_goal: impl Fn(u64) -> bool,
+    ) -> Option<(BTreeSet<u64>, bool)>
+    where
+        Queue: Iterator<Item = (&'a Waiter, Option<&'a Link>)>,
+    {
+        if is_goal(self.key) {
+            return None;
+        }
         let (visited_max, per_client) = match depth {
             Depth::Nearest => (NEAREST_KEYS, NEAREST_KEYS_PER_CLIENT),
             Depth::Full => (UNSETTLED_KEYS_MAX, usize::MAX),
@@ -53,21 +78,23 @@ impl Search {
         while let Some(hash) = sources.pop() {
             for (waiter, link) in queue(hash).take(takers(self.elements.unwrap_or(u64::MAX))) {
                 let targets = link.into_iter().flat_map(|link| &link.to).take(per_client);
-                sources.extend(targets.filter(|target| keys.insert(**target)));
                 let others = waiter.keys.iter().take(per_client).map(|key| self.hasher.hash(key));
-                sources.extend(others.filter(|it| keys.insert(*it) && self.elements.is_none()));
+                let others = others.map(|key| (key, self.elements.is_none()));
+                for (key, is_source) in targets.map(|key| (*key, true)).chain(others) {
+                    if keys.insert(key) {
+                        if is_goal(key) {
+                            return None;
+                        }
+                        sources.extend(is_source.then_some(key));
+                    }
+                }
                 visited += waiter.keys.len();
                 if visited >= visited_max {
-                    return (keys, depth == Depth::Full);
+                    return Some((keys, depth == Depth::Full));
                 }
             }
         }
-        (keys, true)
-    }
-
-    /// Runs the search on the present queues.
-    pub(super) fn run_now(self, depth: Depth, blocked: &BlockedClients) -> (BTreeSet<u64>, bool) {
-        self.run(depth, |key| blocked.queue_with_links(self.front(key)))
+        Some((keys, true))
     }
 
     /// The front of the queue at the key with this hash.
