@@ -101,6 +101,11 @@ impl MemoryBudget {
         self.charged >= self.crowded_from
     }
 
+    /// Whether more was charged than the last count has left.
+    pub(crate) const fn is_used_up(&self) -> bool {
+        self.charged > self.counted_room
+    }
+
     /// Whether replies without room have added up, so that requests must wait for the next count.
     #[inline]
     pub(crate) const fn is_overdrawn(&self) -> bool {

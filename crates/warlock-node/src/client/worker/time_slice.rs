@@ -56,7 +56,7 @@ impl TimeSlice {
         }
     }
 
-    /// Records that the reply to a command was built in vain.
+    /// Records that the reply to a command was built in vain, or displaces another.
     pub(crate) const fn note_discarded(&mut self, name: &'static str) {
         self.discarded = Some(name);
     }

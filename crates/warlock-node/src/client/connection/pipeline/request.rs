@@ -24,7 +24,7 @@ use crate::client::connection::recording::{
     count_call, note_refusal, show_to_monitors, track_reads,
 };
 use crate::client::connection::step::{Reason, Step};
-use crate::client::limits::TOO_MANY_CONNECTIONS;
+use crate::client::limits::{HEAVY_REPLY, TOO_MANY_CONNECTIONS};
 use crate::client::state::login::Refusal;
 use crate::client::state::transaction::is_transient;
 use crate::client::worker::Turn;
@@ -215,6 +215,10 @@ impl Pipeline {
         }
         let reply = &self.output.buffer()[start..];
         turn.memory.charge(reply.len());
+        if reply.len() >= HEAVY_REPLY && turn.memory.is_used_up() {
+            // Another client is about to be closed for it, and loses its reply.
+            turn.time_slice.note_discarded(admitted.command().name());
+        }
         turn.time_slice.note_work(self.state.id, is_heavy, reply.len());
         let took = began.map(|began| turn.time_slice.stop(began, &turn.front));
         let name = spec.name_of(&request);
