@@ -306,7 +306,7 @@ pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
     }
     if kinds.has_version_4() {
         questions.push("CONFIG GET batch-budget etcd-renew-by-address".to_owned());
-        questions.push("WARLOCK QUOTA LIST".to_owned());
+        lines.insert("WARLOCK QUOTA LIST".to_owned(), tenants::quotas(&mut client));
         lines.extend(parts.iter().flat_map(|part| tenants::contents(&mut client, part)));
     }
     if kinds.has_version_5() {

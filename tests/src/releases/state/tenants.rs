@@ -34,6 +34,22 @@ pub(super) fn fill(node: &Node, part: &str, kinds: Kinds) {
     });
 }
 
+/// Describes the quotas by the size of their keys. From feature version 7, the quota of an app
+/// also counts what the app holds beside keys.
+pub(super) fn quotas(client: &mut Client) -> String {
+    let reply = client.text(&["WARLOCK", "QUOTA", "LIST"]);
+    let mut list: Json = serde_json::from_str(&reply).expect("the list is JSON");
+    for quota in list["quotas"].as_array_mut().into_iter().flatten() {
+        let parts = quota.as_object_mut().and_then(|quota| quota.remove("app_bytes"));
+        if let Some(Json::Object(parts)) = parts {
+            let beside_keys: u64 = parts.values().filter_map(Json::as_u64).sum();
+            let used = quota["used_bytes"].as_u64().expect("a quota has a size");
+            quota["used_bytes"] = (used - beside_keys).into();
+        }
+    }
+    list.to_string().as_bytes().escape_ascii().to_string()
+}
+
 /// Describes the usage of the user, and the lease that has an address.
 pub(super) fn contents(client: &mut Client, part: &str) -> [(String, String); 2] {
     let name = format!("{part}-team");
