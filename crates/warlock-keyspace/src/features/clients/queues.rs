@@ -248,8 +248,7 @@ impl<'a, D: Dispatcher> Queues<'a, D> {
     }
 
     fn offers_at(&self, db: usize, key: Key<'_>, wanted: Wanted) -> Option<&ByGroup> {
-        let offers = &self.keyspace.state.clients.offers;
-        if offers.is_empty() { None } else { offers.of(&Subject::queue(db, key.bytes, wanted)) }
+        self.keyspace.state.clients.offers.at(db, key.bytes, wanted)
     }
 
     /// What `key` has on offer for a client; `None` if its command needs no answer of its node.

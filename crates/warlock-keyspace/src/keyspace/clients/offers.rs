@@ -94,6 +94,8 @@ pub struct Offers {
     /// The subjects whose offers have a rank above 0.
     followers: BTreeSet<(u64, Subject)>,
     elements: u64,
+    /// How many queues of each kind have offers.
+    queues: BTreeMap<Wanted, usize>,
 }
 
 impl Offers {
@@ -102,6 +104,11 @@ impl Offers {
         if !offers.is_empty() {
             self.elements += offers.values().map(|offer| offer.length).sum::<u64>();
             self.followers.extend(followers(&subject, &offers));
+            if let Subject::Queue { wanted, .. } = subject
+                && !self.by_subject.contains_key(&subject)
+            {
+                *self.queues.entry(wanted).or_default() += 1;
+            }
             self.by_subject.entry(subject).or_default().extend(offers);
         }
     }
@@ -110,6 +117,9 @@ impl Offers {
     pub fn take(&mut self, subject: &Subject) -> ByGroup {
         let offers = self.by_subject.remove(subject).unwrap_or_default();
         self.elements -= offers.values().map(|offer| offer.length).sum::<u64>();
+        if let (Subject::Queue { wanted, .. }, false) = (subject, offers.is_empty()) {
+            self.queues.entry(*wanted).and_modify(|count| *count -= 1);
+        }
         for follower in followers(subject, &offers) {
             self.followers.remove(&follower);
         }
@@ -125,6 +135,12 @@ impl Offers {
 
     pub fn of(&self, subject: &Subject) -> Option<&ByGroup> {
         self.by_subject.get(subject)
+    }
+
+    /// The offers of the queue at a key.
+    pub(crate) fn at(&self, db: usize, key: &[u8], wanted: Wanted) -> Option<&ByGroup> {
+        let has_any = self.queues.get(&wanted).is_some_and(|count| *count > 0);
+        if has_any { self.of(&Subject::queue(db, key, wanted)) } else { None }
     }
 
     /// The subjects at which it is the turn of a client of this node.

@@ -9,7 +9,9 @@ use crate::keyspace::clients::blocked::{BlockedClients, Link, QueueEntry, Waiter
 
 /// A search for the nearest keys ends after the clients that wait at so many keys in all.
 const NEAREST_KEYS: usize = 6;
-/// It takes so many keys of one client.
+/// The same for an offer with a rank. Many of these are open at once, and are listed again often.
+const NEAREST_KEYS_RANKED: usize = 2;
+/// A search for the nearest keys takes so many keys of one client.
 const NEAREST_KEYS_PER_CLIENT: usize = 32;
 
 const _: () = assert!(NEAREST_KEYS <= NEAREST_KEYS_PER_CLIENT);
@@ -71,6 +73,9 @@ impl Search {
             return None;
         }
         let (visited_max, per_client) = match depth {
+            Depth::Nearest if self.elements.is_none() => {
+                (NEAREST_KEYS_RANKED, NEAREST_KEYS_PER_CLIENT)
+            }
             Depth::Nearest => (NEAREST_KEYS, NEAREST_KEYS_PER_CLIENT),
             Depth::Full => (UNSETTLED_KEYS_MAX, usize::MAX),
         };
