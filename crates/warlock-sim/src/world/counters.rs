@@ -94,6 +94,8 @@ counters! {
     logs_shared,
     /// Replies that a quota was full.
     quota_refusals,
+    /// Pipelines of the operator and the visitors of an app.
+    app_requests,
     /// Limits of the memory that were proposed below the size of the data.
     memory_limited,
     /// Starts with an edited lease in the settings.

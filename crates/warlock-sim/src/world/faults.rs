@@ -81,10 +81,12 @@ impl World {
         let mut choice = self.random.below(faults.iter().map(|(weight, _)| weight).sum());
         for (weight, strike) in faults {
             if choice < weight {
-                return strike(self, index);
+                strike(self, index);
+                break;
             }
             choice -= weight;
         }
+        self.use_app();
     }
 
     /// A node that may serve reads, if there is one.

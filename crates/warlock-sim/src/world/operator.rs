@@ -4,6 +4,7 @@
 //! membership in which those that never come back are no minority. So directories are lost only
 //! while every membership that may come into force tolerates it.
 
+mod apps;
 mod holders;
 mod passes;
 mod priorities;

@@ -154,6 +154,8 @@ pub(super) struct FaultProfile {
     pub(super) has_priorities: bool,
     /// Operators set and delete quotas.
     pub(super) has_quotas: bool,
+    /// An app is deployed, visited and removed.
+    pub(super) has_app: bool,
     /// Until the faults end, clients reach those quotas, or the limit of the memory.
     pub(super) lacks_room: bool,
     /// The I/O workers of each node.
@@ -307,6 +309,7 @@ impl FaultProfile {
             self.has_quotas && random.chance(600) && !self.cast.has_history_or_cache();
         self.workers = random.pick(&[1, 1, 2, 3]);
         self.has_neighbours = random.chance(60);
+        self.has_app = self.cast.has_users && random.chance(400);
     }
 
     /// A priority takes effect only after ten quiet seconds, which an ordinary storm lacks.
@@ -437,6 +440,7 @@ impl FaultProfile {
             is_upgrade_manual: false,
             has_priorities: false,
             has_quotas: false,
+            has_app: false,
             lacks_room: false,
             workers: 1,
             has_neighbours: false,
