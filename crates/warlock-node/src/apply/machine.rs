@@ -189,7 +189,7 @@ impl Machine {
     }
 
     fn begin(&mut self, slot: Slot, batch: &Batch) -> warlock_store::Stamp {
-        self.options.event_bytes = Some(self.delivery.outboxes.event_room());
+        self.options.event_bytes = Some(self.delivery.outboxes.begin_batch());
         self.delivery.logged_slot = (!self.is_repeating).then_some(slot);
         recorder(&mut self.applier).monitor(self.options.is_monitored);
         // A gap filled later may carry a later stamp than the recovered slots behind it.

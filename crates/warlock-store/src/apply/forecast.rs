@@ -5,7 +5,7 @@
 //! made by a pending command that names the key. A read that has waited for that command is
 //! therefore judged again.
 
-mod footprint;
+pub(crate) mod footprint;
 mod indirect;
 
 use std::collections::BTreeMap;

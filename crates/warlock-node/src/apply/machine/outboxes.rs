@@ -20,10 +20,14 @@ use crate::statistics::CommandReport;
 /// Bytes of replies after which a worker gets them before the batch ends, so that offsets fit.
 const REPLIES_BYTES: usize = 4 * 1024 * 1024;
 
+/// Bytes of a reply once those of its batch have used up the limit. The budget of a batch normally
+/// ends it long before, but does not measure a read such as `PUBSUB CHANNELS`.
+const SHORT_REPLY_BYTES: usize = 16 * 1024;
+
 /// How much memory a node spends on replies from the log.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyLimits {
-    /// Bytes of one reply, and of the events that are on their way to clients.
+    /// Bytes of one reply, of those of one batch, and of the events on their way to clients.
     pub undelivered_bytes: usize,
     /// A reply of so many bytes is sent even if there is no room.
     pub always_bytes: usize,
@@ -51,6 +55,8 @@ pub(super) struct Outboxes {
     /// Takes the replies that no client of this node gets.
     discarded: Vec<u8>,
     undelivered_events: Undelivered,
+    /// Bytes of the replies that this batch has handed over. Workers get them when it ends.
+    batch_bytes: usize,
 }
 
 impl Outboxes {
@@ -60,6 +66,7 @@ impl Outboxes {
             workers: (0..workers).map(|_| Outbox::default()).collect(),
             discarded: Vec::new(),
             undelivered_events: Undelivered::default(),
+            batch_bytes: 0,
         }
     }
 
@@ -67,8 +74,9 @@ impl Outboxes {
         self.workers.len()
     }
 
-    /// The bytes that the events of the next batch may take.
-    pub(super) fn event_room(&self) -> usize {
+    /// Begins a batch. Returns the bytes that its events may take.
+    pub(super) fn begin_batch(&mut self) -> usize {
+        self.batch_bytes = 0;
         let room = self.limits.undelivered_bytes.saturating_sub(self.undelivered_events.bytes());
         room.max(self.limits.always_bytes)
     }
@@ -93,7 +101,8 @@ impl Outboxes {
         let outbox = &mut self.workers[recipient.worker];
         let before = outbox.bytes.len();
         let mut reply = ReplyWriter::new(&mut outbox.bytes, recipient.caller.protocol);
-        reply.bound(self.limits.undelivered_bytes.max(self.limits.always_bytes));
+        let limit = self.limits.undelivered_bytes.max(self.limits.always_bytes);
+        reply.bound(if self.batch_bytes > limit { limit.min(SHORT_REPLY_BYTES) } else { limit });
         let applied = run(&mut reply);
         let postponement = match (applied, recipient.postponed_as) {
             (Applied::Done, id) => id.map(Postponement::Ends),
@@ -134,6 +143,7 @@ impl Outboxes {
         let events = Some(events).filter(|events| !events.is_empty());
         let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered_events)));
         for (worker, outbox) in self.workers.iter_mut().enumerate() {
+            self.batch_bytes += outbox.bytes.len();
             out.extend(outbox.take(events.clone()).map(|answer| (worker, answer)));
         }
     }

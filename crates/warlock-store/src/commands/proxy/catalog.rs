@@ -190,4 +190,4 @@ const TIPS: usize = 7;
 const NO_FEEDS: &str = "feeds need the back end memory, ordered or disk";
 const NO_OBJECTS: &str = "shared objects need the back end memory, ordered or disk";
 const LACKING: &str = "the side server does not have it";
-pub(super) const BY_CHANCE: &str = "each side server would come to another result";
+pub(crate) const BY_CHANCE: &str = "each side server would come to another result";

@@ -147,7 +147,7 @@ const FOREIGN_CURSOR: CommandError = CommandError::refused(
      and stay on one node",
 );
 
-pub(super) const NO_ORDER: &str =
+pub(crate) const NO_ORDER: &str =
     "what weighs the same would come in another order on each side server";
 
 /// What Redis takes `word` for where an option may stand: it stops at a NUL.

@@ -174,7 +174,7 @@ pub(crate) struct Execution {
     pub(crate) key_lock: Option<KeyLock>,
     pub(super) counted: Option<Counted>,
     pub(super) resp2: Resp2,
-    pub(super) backing: backing::Backing,
+    pub(crate) backing: backing::Backing,
     pub(crate) offered: Offered,
     /// What subscribers are told of the keys that it changes.
     pub(crate) notification: Notification,
