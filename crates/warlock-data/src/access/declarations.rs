@@ -26,7 +26,7 @@ pub struct Declarations {
     pub ports: BTreeMap<u16, Ports>,
     /// The numbers of the edits in the history.
     #[wincode(skip)]
-    index: Memo<HashIndex>,
+    index: Memo<HashIndex<u64>>,
 }
 
 /// A change of one setting on a node. Settings and values are digests.

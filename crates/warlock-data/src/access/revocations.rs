@@ -66,6 +66,12 @@ impl Revocations {
         self.time_of(digest(name))
     }
 
+    /// The value of the hidden record.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        wincode::serialize(self).expect("pruning keeps the record small")
+    }
+
     fn time_of(&self, digest: u64) -> u64 {
         let position = self.entries.binary_search_by_key(&digest, |it| it[0]);
         position.map_or(0, |it| self.entries[it][1])

@@ -143,7 +143,7 @@ impl Users {
     #[must_use]
     pub fn named(&self, name: &[u8]) -> Option<&Account> {
         let positions = self.by_name().candidates(xxh3_64(name));
-        positions.map(|it| &*self.accounts[it as usize]).find(|it| it.name().as_bytes() == name)
+        positions.map(|it| &*self.accounts[it]).find(|it| it.name().as_bytes() == name)
     }
 
     /// The highest number that was ever given.

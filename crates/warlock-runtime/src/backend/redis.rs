@@ -183,10 +183,6 @@ fn give_up(fault: RedisFault) -> ! {
         FAULTED.notify_one();
         thread::sleep(SHUTDOWN_TIMEOUT);
     }
-    let _ = writeln!(
-        io::stderr(),
-        "warlockd: the backing Redis has failed: {}",
-        escape(reason.to_string())
-    );
+    let _ = writeln!(io::stderr(), "warlockd: the backing Redis has failed: {}", escape(reason));
     std::process::exit(1)
 }

@@ -191,8 +191,7 @@ fn store(keyspace: &mut Keyspace, mut access: Access) -> Result<(), String> {
     access.version += 1;
     put(keyspace, ACCESS, &wincode::serialize(&access).map_err(|_| TOO_LARGE)?);
     if access.revocations != keyspace.state.access.revocations {
-        let stored = wincode::serialize(&*access.revocations).expect("revocations are pruned");
-        put(keyspace, REVOCATIONS, &stored);
+        put(keyspace, REVOCATIONS, &access.revocations.encode());
     }
     publish(keyspace, access);
     Ok(())

@@ -188,7 +188,6 @@ fn check(percent_max: u64, work: impl Fn(&Case, usize) -> Option<u64>) {
             continue;
         };
         let line = format!("{}% ({small} to {large}): {case}", large * 100 / small.max(1));
-        println!("{line}");
         faults.extend((large * 100 > small * percent_max).then_some(line));
     }
     assert!(faults.is_empty(), "work grows too fast:\n{}", faults.join("\n"));

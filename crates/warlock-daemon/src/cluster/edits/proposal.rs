@@ -107,6 +107,6 @@ impl Proposal {
 
     fn is_due(&self) -> bool {
         let periods = 1 + self.act.changes.len() / CHANGES_PER_PERIOD;
-        self.sent.elapsed() > REPETITION * periods as u32
+        self.sent.elapsed() > REPETITION * u32::try_from(periods).expect("an act has a limit")
     }
 }

@@ -75,7 +75,7 @@ impl UsersDraft {
         if let Some(position) = position {
             self.accounts[position] = Some(account);
         } else {
-            self.by_name.insert(xxh3_64(name.as_bytes()), self.accounts.len() as u64);
+            self.by_name.insert(xxh3_64(name.as_bytes()), self.accounts.len());
             self.accounts.push(Some(account));
         }
         Ok(())
@@ -130,7 +130,7 @@ impl UsersDraft {
     }
 
     fn position(&self, name: &str) -> Option<usize> {
-        let mut positions = self.by_name.candidates(xxh3_64(name.as_bytes())).map(|it| it as usize);
+        let mut positions = self.by_name.candidates(xxh3_64(name.as_bytes()));
         positions.find(|it| self.accounts[*it].as_ref().is_some_and(|it| it.name() == name))
     }
 }

@@ -43,7 +43,7 @@ pub fn admit(scope: &mut Scope<'_>, sha: &[u8], length: usize) -> Outcome<bool> 
     let excess = quota.map_or(0, |quota| quota.cache_excess(Resource::Scripts, bytes));
     let Some(victims) = oldest(scope, user, excess)? else { return Ok(false) };
     victims.iter().try_for_each(|victim| forget(scope, victim))?;
-    let record = wincode::serialize(&Owner { user, bytes }).expect("two numbers can be encoded");
+    let record = encode(Owner { user, bytes });
     scope.edit(scope.key(OWNERS), |owners: &mut Hash<'_>| Ok(owners.put(sha, &record)))?;
     scope.state_mut().charge_app(user, Resource::Scripts, || bytes.cast_signed());
     Ok(true)
@@ -99,6 +99,10 @@ fn forget(scope: &mut Scope<'_>, sha: &[u8]) -> Outcome {
     scope.edit(scope.key(SCRIPTS), |scripts: &mut Hash<'_>| Ok(scripts.remove(sha)))?;
     scope.edit(scope.key(EVALUATED), |ages: &mut SortedSet<'_>| Ok(ages.remove(sha)))?;
     disown(scope, sha)
+}
+
+fn encode(owner: Owner) -> Vec<u8> {
+    wincode::serialize(&owner).expect("two numbers can be encoded")
 }
 
 fn decode(record: &[u8]) -> Owner {
