@@ -93,6 +93,10 @@ pub fn assemble(
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
     let mut leader = Leader::new(node, membership.clone(), timing, states.leader, now);
     leader.set_feature_floor(FeatureVersion::new(FEATURE_FLOOR));
+    // Older data gives no outage back to its locks, not even in the batch that raises its version.
+    if shared.store.feature_version() >= FEATURE_FLOOR {
+        leader.count_unconfirmed_outages();
+    }
     if options.support.is_manual {
         leader.upgrade_manually();
     }

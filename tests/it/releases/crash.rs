@@ -7,7 +7,7 @@ use warlock_store::FEATURE_VERSION;
 use warlock_support::{Root, needs};
 use warlock_tests::releases::Release;
 use warlock_tests::releases::crash::{self, Backends, LONGEST, MIDDLE, SHORTEST, Write};
-use warlock_tests::{Cluster, Node, eventually};
+use warlock_tests::{Cluster, Node, WallClock, eventually};
 
 /// For each read, the answers that the recorded replies allow. A write without a reply may have
 /// been executed, so it adds a second answer.
@@ -118,4 +118,24 @@ fn a_killed_cluster_keeps_its_writes_if_all_nodes_start_together() {
 fn a_killed_cluster_keeps_its_writes_if_the_longest_log_starts_last() {
     needs!(Root, "ip", "redis-server");
     assert_clusters_open(&[&[MIDDLE, SHORTEST], &[LONGEST]]);
+}
+
+/// The third node could have kept running, so two wrong clocks must not end a lock.
+#[test]
+fn the_locks_of_a_killed_cluster_outlast_a_majority_with_wrong_clocks() {
+    needs!(Root, "ip", WallClock::library());
+    const CENTURY_S: i64 = 100 * 365 * 24 * 60 * 60;
+    for release in Release::since(4) {
+        let (mut cluster, writes) = crash::unpack(&release, Backends::Mixed);
+        let _clocks = [LONGEST, MIDDLE].map(|id| {
+            let node = cluster.node_mut(id);
+            let clock = WallClock::of(node);
+            clock.set(CENTURY_S);
+            node.wrap(clock.environment());
+            node.start();
+            clock
+        });
+        cluster.await_ready();
+        assert_writes_are_kept(cluster.node(MIDDLE), &writes, &release.commit);
+    }
 }

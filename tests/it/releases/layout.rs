@@ -39,6 +39,8 @@ const FIRST_HIDDEN_TABLE: u8 = 16;
 /// The first bytes of the keys that vary in that table: for etcd, ended lock requests, feeds, the
 /// audit trail and shared objects.
 const VARYING_KINDS: &[u8] = b"EeFao";
+/// The record in that table with the addresses of etcd logins, and their times.
+const ADDRESSES: &[u8] = b"ADDRESSES";
 /// What etcd's compacted revision takes. A background sweep removes it before or after the backup.
 const COMPACTED_REVISION_BYTES: usize = 82;
 
@@ -228,7 +230,8 @@ fn describe(table: u8, item: &[u8], elements: Vec<u8>) -> String {
     let length = elements.len() + if is_swept { COMPACTED_REVISION_BYTES } else { 0 };
     let lengths = format!("flags {flags:#x}, lengths {key_length} {} {length}", value.len());
     let (name, is_varying) = if table >= FIRST_HIDDEN_TABLE {
-        let is_varying = table > FIRST_HIDDEN_TABLE || VARYING_KINDS.contains(&key[0]);
+        let is_varying =
+            table > FIRST_HIDDEN_TABLE || VARYING_KINDS.contains(&key[0]) || key == ADDRESSES;
         (format!("kind {}", key[..1].escape_ascii()), is_varying)
     } else {
         (key.escape_ascii().to_string(), VARYING.iter().any(|end| key.ends_with(end.as_bytes())))

@@ -57,6 +57,8 @@ pub enum ToLeader {
     Lease(Span),
     /// Propose the newest feature version that every member supports.
     FinishUpgrade,
+    /// The feature version in force lets an outage count that only a majority has measured.
+    CountOutages,
     /// Change the membership.
     Change {
         /// Identifies the request until it is answered.
@@ -99,6 +101,7 @@ impl ToLeader {
             Self::Transfer(to) => leader.handle_leave(now, to, out),
             Self::Priority(priority) => leader.note_priority(priority),
             Self::Lease(length) => leader.wish_lease(now, length, out),
+            Self::CountOutages => leader.count_unconfirmed_outages(),
             Self::FinishUpgrade => leader.finish_upgrade(now),
             Self::Change { ticket, request, dry_run: false } => {
                 leader.handle_change(now, ticket, &request, out);

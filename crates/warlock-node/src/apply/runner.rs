@@ -2,7 +2,9 @@
 
 use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, Slot, Span};
 use warlock_store::entry::Entries;
-use warlock_store::{Applier, Forecast, NAME_LENGTH, Pending, Reader, Remote, Replaced, Restored};
+use warlock_store::{
+    Applier, FEATURE_FLOOR, Forecast, NAME_LENGTH, Pending, Reader, Remote, Replaced, Restored,
+};
 use warlock_wal::SnapshotMeta;
 
 use crate::apply::machine::timesheet::Timesheet;
@@ -51,6 +53,8 @@ pub(crate) struct BatchRunner {
     slow_until: Option<Instant>,
     /// The earliest expiry of a key, as last reported to the leader.
     expiry: Option<u64>,
+    /// The leader knows that the state has reached the floor of the feature versions.
+    has_reached_floor: bool,
     /// After the last batch there were locks or sessions.
     has_leases: bool,
     /// The log on disk ends here, and is still being applied.
@@ -79,6 +83,7 @@ impl BatchRunner {
             long_batch,
             slow_until: None,
             expiry: None,
+            has_reached_floor: false,
             has_leases: false,
             replay_end: None,
             recovered: None,
@@ -246,6 +251,12 @@ impl BatchRunner {
     /// Since when another thread has the state machine.
     pub(crate) const fn busy_since(&self) -> Option<Instant> {
         self.busy_since
+    }
+
+    /// Whether the state is at the floor of the feature versions or above, the first time it is.
+    pub(crate) fn has_just_reached_floor(&mut self, store: &Reader) -> bool {
+        store.feature_version() >= FEATURE_FLOOR
+            && !std::mem::replace(&mut self.has_reached_floor, true)
     }
 
     pub(crate) const fn supported(&self) -> FeatureVersion {

@@ -220,6 +220,9 @@ impl Host {
 
     /// Tells the leader what its log clock needs to know of the state.
     fn report_expiry(&mut self, out: &mut Vec<Effect>) {
+        if self.runner.has_just_reached_floor(&self.shared.store) {
+            out.push(Effect::Leader(ToLeader::CountOutages));
+        }
         out.extend(self.runner.changed_expiry().map(|it| Effect::Leader(ToLeader::Expiry(it))));
     }
 }

@@ -230,6 +230,12 @@ impl Leader {
         self.context.upgrade.set_manual();
     }
 
+    /// Lets an outage count that only a majority has measured. The state machine must from now on
+    /// give the time of an [unconfirmed](crate::Run::is_unconfirmed) run back to the locks.
+    pub const fn count_unconfirmed_outages(&mut self) {
+        self.context.clocks.count_unconfirmed();
+    }
+
     /// Makes every batch that this node creates as master request at least `floor`. Recovered
     /// batches keep their stamps. The host must admit no peer that does not support `floor`.
     ///

@@ -54,11 +54,10 @@ fn locks_and_sessions_get_exactly_an_unconfirmed_outage_back() {
     }
 }
 
+/// A leader must therefore not count such an outage while the state is below the floor.
 #[test]
-fn locks_of_an_older_release_get_the_outage_of_its_upgrade_back() {
-    for version in 1..FEATURE_FLOOR {
-        assert_eq!(survivors(0, version, false, 5900), [false, true, true], "version {version}");
-    }
+fn the_batch_that_raises_the_version_gives_no_outage_back() {
+    assert_eq!(survivors(0, 5, false, 2000), [false; 3]);
 }
 
 #[test]

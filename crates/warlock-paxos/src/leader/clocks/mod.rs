@@ -56,6 +56,8 @@ pub(super) struct Clocks {
     absent: BTreeSet<NodeId>,
     /// The earliest log time at which a key expires.
     expiry: Option<LogTime>,
+    /// The state machine gives an unconfirmed outage back, so such an outage may count.
+    counts_unconfirmed: bool,
 }
 
 impl Clocks {
@@ -69,11 +71,16 @@ impl Clocks {
             estimate: None,
             absent: BTreeSet::new(),
             expiry: None,
+            counts_unconfirmed: false,
         }
     }
 
     pub(super) const fn note_recorded(&mut self, is_recording: bool) {
         self.is_recording = is_recording;
+    }
+
+    pub(super) const fn count_unconfirmed(&mut self) {
+        self.counts_unconfirmed = true;
     }
 
     pub(super) const fn note_expiry(&mut self, expiry: Option<LogTime>) {
@@ -138,8 +145,9 @@ impl Clocks {
             None => {
                 let date = self.walls.agreed(now, membership, stopped.date_micros());
                 let estimate = self.walls.log_time(now, membership, stopped);
+                let estimate = estimate.filter(|it| it.is_confirmed || self.counts_unconfirmed);
                 let last = self.walls.last_run(now, membership, stopped.run());
-                let own = own.following(last, true);
+                let own = own.following(last, self.counts_unconfirmed);
                 let own = own.marked(estimate.is_some_and(|it| !it.is_confirmed));
                 let started = self.log.start(now, own, date, estimate.map(|it| it.micros));
                 assert!(
