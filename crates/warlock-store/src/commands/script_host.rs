@@ -177,6 +177,11 @@ impl Step<'_, '_, '_> {
             self.interpret(executor, only_reads, room, |interpreter, allowance, host, reply| {
                 interpreter.run(invocation, allowance, host, reply)
             });
+        // `-OOM` means "not executed", also if a script has caught it, has written, and returns it.
+        let returns_refusal =
+            result.as_ref().map_or_else(Failure::is_out_of_memory, |it| it.is_out_of_memory)
+                && self.scope.shared.has(Feature::WholeRefusals);
+        let result = result.map(|returned| returned.bytes);
         executor.meter.add(match &result {
             Ok(bytes) => *bytes as u64,
             Err(Failure::Error { text, .. }) => text.len() as u64,
@@ -190,7 +195,7 @@ impl Step<'_, '_, '_> {
         };
         if !is_alone {
             self.note_left(&result, used_bytes);
-        } else if (is_exhausted && can_undo) || excess.is_err() {
+        } else if ((is_exhausted || returns_refusal) && can_undo) || excess.is_err() {
             self.scope.undo_changes();
             executor.scripts.has_written = false;
             excess?;

@@ -24,6 +24,24 @@ pub enum Failure {
     Exhausted(Exhausted),
 }
 
+impl Failure {
+    /// Whether the script has raised the error `OOM`.
+    pub fn is_out_of_memory(&self) -> bool {
+        matches!(self, Self::Error { text, .. } if text.starts_with(OUT_OF_MEMORY))
+    }
+}
+
+/// What is known of the result of a script, apart from its reply.
+#[derive(Clone, Copy, Debug)]
+pub struct Returned {
+    /// The bytes that the reply counts as.
+    pub bytes: usize,
+    /// Whether the result is the error `OOM`.
+    pub is_out_of_memory: bool,
+}
+
+const OUT_OF_MEMORY: &str = "OOM ";
+
 /// Executes the commands of a script.
 pub trait Dispatcher {
     /// Executes a command and writes its reply. Returns how much of `fuel` it has used.
@@ -71,14 +89,14 @@ impl Interpreter {
     }
 
     /// Runs a script or a function, writes its result, and deducts its cost from `allowance`.
-    /// Returns the bytes that the reply counts as. After a failure, part of it may be written.
+    /// After a failure, part of the reply may be written.
     pub fn run(
         &mut self,
         invocation: Invocation<'_>,
         allowance: &mut Allowance,
         dispatcher: &mut dyn Dispatcher,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<usize, Failure> {
+    ) -> Result<Returned, Failure> {
         self.with(allowance, dispatcher, |vm, run| {
             let Invocation { chunk, function, keys, arguments } = invocation;
             let callback = function.map(|name| run.callback(vm, chunk, name)).transpose()?;
@@ -91,7 +109,11 @@ impl Interpreter {
                     vm.call(main, &[])?
                 }
             };
-            replies::write(vm, result, run.protocol.get(), reply)
+            let is_out_of_memory = matches!(result, Value::Table(table)
+                if matches!(vm.heap.field(table, "err"), Value::String(text)
+                    if vm.heap.string(text).starts_with(OUT_OF_MEMORY.as_bytes())));
+            let bytes = replies::write(vm, result, run.protocol.get(), reply)?;
+            Ok(Returned { bytes, is_out_of_memory })
         })
     }
 

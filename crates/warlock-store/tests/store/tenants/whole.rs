@@ -100,6 +100,24 @@ fn a_script_that_has_popped_is_undone_far_beyond_the_limit() {
 }
 
 #[test]
+fn a_script_that_writes_and_then_returns_a_refusal_is_undone() {
+    let script = "EVAL local\te=redis.pcall('incr','r:n');redis.call('lpop','queue');return(e) 0";
+    for (version, left) in [(6, "1"), (FEATURE_VERSION, "3")] {
+        for fill in [fill_quota, fill_memory] {
+            let mut trio = with_queue(version);
+            let session = trio.ask(BILLING, "SESSION.OPEN 9000");
+            fill(&mut trio);
+            let once = format!("SESSION.ONCE {session} 1");
+            assert_no_room(&mut trio, BILLING, &[script, &format!("{once} {script}")]);
+            assert_eq!(trio.ask(BILLING, "LLEN queue"), left);
+            if version == FEATURE_VERSION {
+                assert_eq!(trio.ask(BILLING, &format!("{once} LPOP queue")), "a");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_script_finishes_a_transaction_that_has_begun_with_room() {
     let mut trio = with_queue(FEATURE_VERSION);
     declare(&mut trio, None);
