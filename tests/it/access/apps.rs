@@ -110,6 +110,17 @@ fn a_visitor_cannot_fill_the_memory() {
 }
 
 #[test]
+fn no_app_is_deployed_with_a_quota_for_only_a_part_of_its_keys() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    done(node, &["quota", "set", "app:poll:uploads:", "64kb"]);
+    let refused = operate(node, &["app", "deploy", "poll", &site]);
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(refused.status.code() == Some(2) && said.contains("quota del app:poll:up"), "{said}");
+    assert_eq!(node.connect().text(&["ACL", "GETUSER", "app:poll"]), "nil");
+}
+
+#[test]
 fn the_locks_of_visitors_count_and_end_with_the_app() {
     let (cluster, site) = with_site();
     let node = cluster.node(1);

@@ -309,7 +309,8 @@ pub(crate) enum Action {
     /// Limit the size of the keys with a prefix, or list such limits.
     ///
     /// At the limit, commands that may grow these keys get -OOM. Reads, deletions, native locks and
-    /// renewals of SET NX locks continue. A quota covers all databases, and evicts nothing.
+    /// renewals of SET NX locks continue. A quota covers all databases, and evicts nothing. That of
+    /// an app also limits the locks, sessions and scripts of its visitors.
     #[command(after_help = quota::EXAMPLES)]
     Quota {
         #[command(subcommand)]

@@ -52,8 +52,8 @@ pub(crate) enum CertAction {
     Ca,
     /// Issue a client certificate for a user, and print it with its private key as PEM.
     ///
-    /// The certificate logs the user in if tls-auth-clients-user is CN or URI. To revoke it, turn
-    /// the user off.
+    /// The certificate logs the user in if tls-auth-clients-user is CN or URI. To revoke it,
+    /// delete the user.
     Issue {
         /// The name of the user.
         user: String,

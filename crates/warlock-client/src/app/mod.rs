@@ -162,13 +162,20 @@ impl App {
 
     /// Gives the prefix of the app a quota, so that no visitor can fill the memory. One that an
     /// operator has set for it stays.
-    async fn limit(&self, client: &Client) -> Result<(), Error> {
+    async fn limit(&self, client: &Client) -> Result<(), AppError> {
         let (quota, prefix) = (Command::new("WARLOCK").arg("QUOTA"), self.prefix());
         let listed: String = client.query(&quota.clone().arg("LIST")).await?;
         let mut prefixes =
             listed.split(r#""prefix":""#).skip(1).filter_map(|it| it.split('"').next());
-        if prefixes.any(|other| other.starts_with(&prefix) || prefix.starts_with(other)) {
-            return Ok(());
+        match prefixes.find(|other| other.starts_with(&prefix) || prefix.starts_with(other)) {
+            Some(other) if prefix.starts_with(other) => return Ok(()),
+            Some(inner) => {
+                return Err(AppError::Name(format!(
+                    "the app needs a quota for {prefix}, and that for {inner} would lie inside it: \
+                     delete that one with `warlock-admin quota del {inner}`"
+                )));
+            }
+            None => {}
         }
         let memory = Command::new("CONFIG").args(["GET", "maxmemory"]);
         let memory: BTreeMap<String, String> = client.query(&memory).await?;
@@ -176,7 +183,7 @@ impl App {
         let bytes = memory.map_or(QUOTA_MAX, |it| QUOTA_MAX.min(it.div_ceil(QUOTA_SHARE)));
         match client.call(&quota.args(["SET", &prefix, &bytes.to_string()])).await {
             Err(Error::Server(reply)) if reply.contains(NO_QUOTAS) => Ok(()),
-            outcome => outcome.map(drop),
+            outcome => Ok(outcome.map(drop)?),
         }
     }
 

@@ -19,7 +19,7 @@ use warlock_resp::Request;
 
 use super::executor::Executor;
 use super::room::{self, Route};
-use super::spec::{CommandSpec, Flag, LockTarget, ScriptName};
+use super::spec::{CommandSpec, Flag, Group, LockTarget, ScriptName};
 use super::table::lookup;
 use super::{functions, scripting};
 
@@ -44,6 +44,11 @@ pub(super) fn growth(spec: &CommandSpec, request: Request<'_>) -> Growth {
 
 fn offset(spec: &CommandSpec, request: Request<'_>) -> u64 {
     spec.write_offset(request).filter(|bytes| *bytes < STRING_BYTES_MAX).unwrap_or(0)
+}
+
+/// Whether a write replaces a string or a part of it, so that repeating it adds nothing.
+fn overwrites(spec: &CommandSpec) -> bool {
+    matches!(spec.group, Group::String | Group::Bitmap) && spec.name != "append"
 }
 
 /// Whether a command waits while the size of the backing Redis is uncertain.
@@ -79,11 +84,13 @@ pub(crate) fn admit_transaction(
         }
         if spec.is_on_values() && spec.needs_room(&request) {
             // As on other backends, the last write has begun with room and may pass the limit.
-            for (key, bytes) in last.drain(..) {
-                *added.entry(key).or_default() += bytes;
+            for (key, bytes, overwrites) in last.drain(..) {
+                let size = added.entry(key).or_default();
+                *size = if overwrites { (*size).max(bytes) } else { *size + bytes };
             }
+            let (offset, overwrites) = (offset(spec, request), overwrites(spec));
             let payloads = room::payloads(spec, request).into_iter();
-            last.extend(payloads.map(|(key, bytes)| ((db, key), bytes + offset(spec, request))));
+            last.extend(payloads.map(|(key, bytes)| ((db, key), bytes + offset, overwrites)));
         }
     }
     let state = scope.state();

@@ -93,7 +93,7 @@ impl LocalReader<'_> {
             // The writer leaves out only strings, and a reply may consist of numbers.
             if reply.is_cut() || reply.length() > room {
                 is_starved = turn.memory.note_cut(&self.state.login, &turn.front.limits, turn.now);
-                turn.time_slice.note_discarded(spec.name);
+                turn.time_slice.note_costly(spec.name);
                 self.output.trim();
             }
             outcome == ReadOutcome::Done

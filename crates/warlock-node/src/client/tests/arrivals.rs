@@ -74,6 +74,17 @@ fn a_renewal_leaves_with_the_turn_in_which_others_were_slow() {
 }
 
 #[test]
+fn a_connection_command_with_a_long_reply_yields_in_a_slow_turn() {
+    let mut desk = Desk::new();
+    desk.receive("COMMAND DOCS\r\n");
+    assert!(desk.replies().len() >= 64 * KIB);
+    desk.clock.set(1000 * MILLISECOND);
+    let Turn { time_slice, now, front, .. } = &desk.turn;
+    let must_yield = ["command", "ping"].map(|name| time_slice.is_spent_on(name, *now, front));
+    assert_eq!(must_yield, [true, false]);
+}
+
+#[test]
 fn a_renewal_is_found_behind_the_requests_of_its_own_connection() {
     const RENEW: &str = "SESSION.RENEW 1\r\n";
     let behind_pings = |count| "PING\r\n".repeat(count) + RENEW;

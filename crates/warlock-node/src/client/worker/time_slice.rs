@@ -22,8 +22,8 @@ pub(crate) struct TimeSlice {
     ended: Cell<Option<Instant>>,
     /// How long the command that is about to end has run in earlier turns.
     earlier: Cell<Option<Span>>,
-    /// The last command whose reply was discarded in this turn, for lack of memory.
-    discarded: Option<&'static str>,
+    /// The commands that have built a long reply in this turn, or one that had no memory.
+    costly: Vec<&'static str>,
 }
 
 impl TimeSlice {
@@ -56,16 +56,19 @@ impl TimeSlice {
         }
     }
 
-    /// Records that the reply to a command was built in vain, or displaces another.
-    pub(crate) const fn note_discarded(&mut self, name: &'static str) {
-        self.discarded = Some(name);
+    /// Records that a command has built a reply in vain, one that displaces another, or a long one
+    /// in a single step.
+    pub(crate) fn note_costly(&mut self, name: &'static str) {
+        if !self.costly.contains(&name) {
+            self.costly.push(name);
+        }
     }
 
     /// Whether this command must yield in the turn that began at `began`. Many clients may send it
-    /// at once, and all others would wait while reply after reply is built and discarded.
+    /// at once, and all others would wait while reply after reply is built.
     #[inline]
     pub(crate) fn is_spent_on(&self, name: &str, began: Instant, front: &Front) -> bool {
-        self.discarded == Some(name) && front.now().since(began) > TURN_MAX
+        self.costly.contains(&name) && front.now().since(began) > TURN_MAX
     }
 
     /// Whether a connection must yield in the turn that began at `began`. One with only light

@@ -74,6 +74,20 @@ fn a_transaction_cannot_go_far_beyond_the_limit() {
 }
 
 #[test]
+fn a_string_that_a_transaction_overwrites_counts_once() {
+    let replica = &mut with_size(FEATURE_VERSION, MEMORY_MAX / 2);
+    let value = "x".repeat(200_000);
+    for (line, is_taken) in [
+        ("SETBIT bits 1600000 1".to_owned(), true),
+        ("SETRANGE range 200000 x".to_owned(), true),
+        (format!("SET whole {value}"), true),
+        (format!("APPEND longer {value}"), false),
+    ] {
+        assert_eq!(transact(replica, &[&line[..]; 20]) != "-OOM", is_taken, "{line:.20}");
+    }
+}
+
+#[test]
 fn the_master_measures_after_large_writes_and_after_deletions() {
     let replica = &mut with_size(FEATURE_VERSION, 1);
     for (line, reply) in [("SETRANGE large 5000000 x", "-OOM"), ("DEL large", "OK")] {

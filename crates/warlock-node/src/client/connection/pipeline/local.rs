@@ -14,7 +14,7 @@ use crate::client::connection::recording::{record, show_to_monitors, track_reads
 use crate::client::connection::step::{Reason, Step};
 use crate::client::connection::subscriptions::Pending;
 use crate::client::connection::wait::Awaiting;
-use crate::client::limits::ROOM_PAUSE;
+use crate::client::limits::{HEAVY_REPLY, ROOM_PAUSE};
 use crate::client::state::ConnectionState;
 use crate::client::worker::Turn;
 
@@ -227,10 +227,13 @@ pub(super) fn call(
         turn.stats.begin_lap(now);
         turn.publish_stats();
     }
+    let start = output.buffer().len();
     let next = command.call(request, state, output.buffer(), turn);
     if matches!(next, Next::AwaitRoom(_)) {
-        turn.time_slice.note_discarded(command.name());
+        turn.time_slice.note_costly(command.name());
         output.trim();
+    } else if output.buffer().len() >= start + HEAVY_REPLY {
+        turn.time_slice.note_costly(command.name());
     }
     if is_about_node {
         turn.follow_slow_log();

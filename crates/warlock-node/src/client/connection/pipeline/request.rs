@@ -217,7 +217,7 @@ impl Pipeline {
         turn.memory.charge(reply.len());
         if reply.len() >= HEAVY_REPLY && turn.memory.is_used_up() {
             // Another client is about to be closed for it, and loses its reply.
-            turn.time_slice.note_discarded(admitted.command().name());
+            turn.time_slice.note_costly(admitted.command().name());
         }
         turn.time_slice.note_work(self.state.id, is_heavy, reply.len());
         let took = began.map(|began| turn.time_slice.stop(began, &turn.front));
