@@ -144,7 +144,7 @@ function ofEtcd(locks) {
   if (!locks) return card(title, null, empty('You may not see them', 'They need +etcd.lease_ro.'));
   const rows = locks
     .slice(0, ROWS)
-    .map(([lock, [[lease, revision, ttl, owner], ...waiters]]) => ({
+    .map(([lock, [[, revision, ttl, owner], ...waiters]]) => ({
       key: toUrl(lock),
       cells: [
         link(address('locks', lock), name(lock)),
