@@ -90,7 +90,8 @@ pub fn refuse<T: AsRef<str>>(scope: &mut Scope<'_>, error: T) -> Result<(), T> {
         OnOutOfMemory::RefuseRequest => {
             undo.on_out_of_memory = OnOutOfMemory::Refused(error.as_ref().to_owned());
         }
-        OnOutOfMemory::RefuseCommand | OnOutOfMemory::Refused(_) => {}
+        OnOutOfMemory::RefuseCommand => undo.has_refused_command = true,
+        OnOutOfMemory::Refused(_) => {}
     }
     Err(error)
 }

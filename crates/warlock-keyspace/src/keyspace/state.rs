@@ -148,6 +148,8 @@ pub struct Undo {
     pub app_refusal: Option<String>,
     /// What follows if a command has no room.
     pub on_out_of_memory: OnOutOfMemory,
+    /// Whether a single command was refused for lack of room.
+    pub has_refused_command: bool,
     /// The feeds that there were.
     pub feeds: Option<Arc<FeedIndex>>,
 }
@@ -351,6 +353,7 @@ impl State {
             app_charges: Vec::new(),
             app_refusal: None,
             on_out_of_memory: OnOutOfMemory::RefuseCommand,
+            has_refused_command: false,
             feeds: self.feeds.index.clone(),
         });
     }

@@ -180,6 +180,7 @@ impl Step<'_, '_, '_> {
         // `-OOM` means "not executed", also if a script has caught it, has written, and returns it.
         let returns_refusal =
             result.as_ref().map_or_else(Failure::is_out_of_memory, |it| it.is_out_of_memory)
+                && self.scope.state().undo.as_ref().is_some_and(|undo| undo.has_refused_command)
                 && self.scope.shared.has(Feature::WholeRefusals);
         let result = result.map(|returned| returned.bytes);
         executor.meter.add(match &result {
