@@ -75,6 +75,8 @@ pub(crate) struct Pipeline {
     reason: Option<Reason>,
     /// Since when the deferred requests have waited for the node, against the request timeout.
     held_since: Option<Instant>,
+    /// Whether a request behind a held one has identified a client of Warlock.
+    has_identified_early: bool,
 }
 
 impl Pipeline {
@@ -100,6 +102,7 @@ impl Pipeline {
             closing: Closing::default(),
             reason: None,
             held_since: None,
+            has_identified_early: false,
         }
     }
 

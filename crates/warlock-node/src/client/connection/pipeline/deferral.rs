@@ -18,6 +18,7 @@ use crate::client::worker::Turn;
 impl Pipeline {
     /// Keeps a request behind those that wait already. A write behind a few reads may start them.
     pub(super) fn defer(&mut self, request: Request<'_>, turn: &mut Turn) {
+        self.note_deferred(request);
         let (kind, is_first) = (self.deferred_kind(request, turn), self.deferred_count() == 0);
         let deferred = self.deferred.get_or_insert_default();
         deferred.push(request, kind);

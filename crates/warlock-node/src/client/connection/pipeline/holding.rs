@@ -133,11 +133,27 @@ impl Pipeline {
         self.reject(Some(command.spec.name_of(&request)), &text, turn)
     }
 
+    /// Looks at a request that waits behind a held one. The Rust client and `warlock-admin` send a
+    /// plain `HELLO` first, and identify themselves in the same pipeline.
+    #[inline]
+    pub(super) fn note_deferred(&mut self, request: Request<'_>) {
+        if self.reason() == Some(Reason::Node) {
+            let is = |index, word: &[u8]| {
+                request.arg(index).is_some_and(|it| it.eq_ignore_ascii_case(word))
+            };
+            let is_naming = (is(0, b"HELLO") && is(2, b"IDENTIFY"))
+                || (is(0, b"CLIENT") && is(1, b"SETINFO") && is(2, b"LIB-NAME"));
+            self.has_identified_early |=
+                is_naming && request.arg(3).is_some_and(|name| name.starts_with(b"warlock-"));
+        }
+    }
+
     /// Whether one of Warlock's programs or libraries has sent the request.
     fn is_from_own_client(&self, command: Command, request: Request<'_>) -> bool {
         let identifies = || request.args().any(|it| it.eq_ignore_ascii_case(b"IDENTIFY"));
         self.state.login.origin().is_gateway
             || self.state.is_own_client()
+            || self.has_identified_early
             || (command.is(Kind::Greeting) && identifies())
     }
 }

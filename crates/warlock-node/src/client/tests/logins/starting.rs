@@ -93,3 +93,18 @@ fn an_operator_is_told_at_once_why_a_node_is_closed() {
         assert!(desk.ask(line).starts_with("-LOADING this node is closed"), "{line}");
     }
 }
+
+#[test]
+fn a_client_that_identifies_itself_behind_its_greeting_is_told_too() {
+    for (naming, is_told) in [
+        ("HELLO 3 IDENTIFY warlock-client", true),
+        ("CLIENT SETINFO LIB-NAME warlock-client", true),
+        ("CLIENT SETINFO LIB-NAME ioredis", false),
+    ] {
+        let mut desk = Desk::with_users(&[]);
+        desk.reconnect([10, 0, 0, 1], Origin { is_local: false, ..Origin::default() });
+        desk.turn.shared.opening.set(Some(Closure { is_total: true, until: Until::Member }));
+        let replies = desk.ask(&format!("HELLO 3\r\n{naming}")) + &desk.retry_after(HOLD_RETRY);
+        assert_eq!(replies.starts_with("-LOADING this node is closed"), is_told, "{naming}");
+    }
+}
