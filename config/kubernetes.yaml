@@ -201,7 +201,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # The pod of a Job cannot change, and each change of the nodes needs another run.
-  name: warlock-setup-4c1371d0
+  name: warlock-setup-e4b4f0c6
   labels:
     app.kubernetes.io/instance: warlock
     app.kubernetes.io/name: warlock
