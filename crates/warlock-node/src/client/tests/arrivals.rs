@@ -80,7 +80,7 @@ fn a_connection_command_with_a_long_reply_yields_in_a_slow_turn() {
     assert!(desk.replies().len() >= 64 * KIB);
     desk.clock.set(1000 * MILLISECOND);
     let Turn { time_slice, now, front, .. } = &desk.turn;
-    let must_yield = ["command", "ping"].map(|name| time_slice.is_spent_on(name, *now, front));
+    let must_yield = ["command|docs", "ping"].map(|name| time_slice.is_spent_on(name, *now, front));
     assert_eq!(must_yield, [true, false]);
 }
 
