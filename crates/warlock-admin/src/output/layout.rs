@@ -14,7 +14,7 @@ pub(crate) fn render(table: &super::table::Table) -> String {
     lay_out(table.inner(), terminal_width(io::stdout()))
 }
 
-/// The same for a table whose first column repeats. If it is too wide, each value of that column
+/// The lines of a table whose first column repeats. If it is too wide, each value of that column
 /// gets a line of its own, and the `optional` columns go, in this order, until the rest fits.
 pub(crate) fn render_by_first(table: &super::table::Table, optional: &[&str]) -> String {
     let (table, width) = (table.inner(), terminal_width(io::stdout()));

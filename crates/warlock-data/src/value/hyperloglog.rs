@@ -178,7 +178,7 @@ fn raise_dense(mut body: Cow<'_, [u8]>, (index, run): (usize, u8)) -> Cow<'_, [u
     body
 }
 
-/// The same in a sparse body; `None` if that is malformed, or has to become dense.
+/// Raises a register in a sparse body; `None` if the body is malformed, or has to become dense.
 fn raise_sparse(body: Cow<'_, [u8]>, (index, run): (usize, u8)) -> Option<Cow<'_, [u8]>> {
     // Only the bytes between the nearest runs of zeros can change.
     let (mut start, mut first, mut end, mut old) = (0, 0, body.len(), 0);

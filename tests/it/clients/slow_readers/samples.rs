@@ -187,8 +187,8 @@ pub(super) const SHORT: &str = "
     zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore zunionstore
 ";
 
-/// The same for commands that the test cannot try. They end the node, change its cluster, connect
-/// to another server, remove the data, or write a snapshot.
+/// Commands with short replies that the test cannot try. They end the node, change its cluster,
+/// connect to another server, remove the data, or write a snapshot.
 pub(super) const UNCHECKED: &str = "
     shutdown warlock|promote warlock|remove warlock|leave warlock|replace warlock|voters
     warlock|readdress warlock|transfer warlock|reset warlock|join migrate flushall flushdb save

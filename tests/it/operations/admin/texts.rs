@@ -42,7 +42,7 @@ fn check_text(output: &str, lead: &str, expected: &[&str]) -> Result<(), String>
     missing.map_or(Ok(()), |it| Err(format!("{lead}{it} is not in {output}")))
 }
 
-/// The same for the strings in lines of JSON.
+/// Checks the strings in lines of JSON, as [`check_text`] checks text.
 fn check_json(output: &str, lead: &str, expected: &[&str]) -> Result<(), String> {
     assert!(!output.contains(HIDDEN), "{output:?}");
     let objects = output.lines().filter(|line| line.starts_with('{'));

@@ -9,7 +9,7 @@ use crate::keyspace::clients::blocked::{BlockedClients, Link, QueueEntry, Waiter
 
 /// A search for the nearest keys ends after the clients that wait at so many keys in all.
 const NEAREST_KEYS: usize = 6;
-/// The same for an offer with a rank. Many of these are open at once, and are listed again often.
+/// [`NEAREST_KEYS`] for an offer with a rank. Many are open at once, and are listed often.
 const NEAREST_KEYS_RANKED: usize = 2;
 /// A search for the nearest keys takes so many keys of one client.
 const NEAREST_KEYS_PER_CLIENT: usize = 32;
