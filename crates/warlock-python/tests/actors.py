@@ -1,24 +1,53 @@
-"""Drives each lock client for `test_contract.py`.
+"""Drives each lock client for the files `test_contract_*.py`.
 
-An actor is a program whose last argument is a JSON object: `addresses` with commas, the path of
-`credentials`, the `name` of its lock and counter, `discover`, and in seconds `ttl`, `timeout` and
-`max_hold`, which may be null. It answers each line of its input with one line:
+An actor is a program whose last argument is a JSON object with these settings:
 
-    request   asks for the lock in the background
-    token     waits for the grant, and prints the token
-    held      prints true or false, without asking the cluster
-    count     increments the counter under the lock, and prints it
-    read      prints the counter, which it reads under the lock
-    add       reads and increments it in a section, and prints what it has made of it
-    misuse    sends a guarded command that is refused for another token
-    release   releases the lock
-    drop      has the client end its idle session now
-    close     closes the client
-    block     answers, and then blocks the event loop until the line `idle`
-    fail      takes the lock for a block that is broken off, if the client has blocks
-    fork      waits for a child that releases and closes all it has, if the program can fork
+    addresses    with commas; those of `node-resp` begin with redis://
+    credentials  the path of a credentials file
+    name         of its lock and of its counter
+    ttl, timeout, max_hold   in seconds; `max_hold` may be null
+    discover     true, false, or null for the default of the library
+    shared       true for a shared lock
+    permits      the number of permits of a semaphore, or null
 
-An action without a result prints ok. A failure prints lost, denied, unknown, or the error.
+The actor uses one session where the library has a choice. It answers each line of its input with
+one line. An action and its arguments are separated by single spaces.
+
+    request [SECONDS]  requests the lock in the background; without SECONDS the wait has no limit
+    token       waits for the grant, and prints the token
+    held        prints true or false, without asking the cluster
+    why         waits for the signal of loss, and prints its cause as the library words it
+    count       increments the counter under the lock, and prints it
+    burst N     starts N such increments at once, and prints how many have succeeded
+    read        prints the counter, which it reads under the lock
+    add         reads and increments the counter in a section, and prints the new value
+    section STEP;STEP...   runs a section. A step is `read COMMAND...` or `write COMMAND...`, and
+                an argument such as #2500000 is passed as a floating-point number
+    misuse      sends a guarded command that is refused for another token
+    release     releases the lock
+    login [PATH]  opens a second client with this credentials file, or with an empty path, takes
+                and releases the lock with it, and closes it
+    drop        has the client end its idle session now
+    close       closes the client
+    block       answers, and then blocks the event loop until the line `idle`
+    hog         occupies every thread of the runtime's shared pools for ever, if there are any
+    crash       ends the thread or task that renews the session, as an unforeseen error would;
+                not in Go, where such an error ends the program
+    fail        takes the lock for a block that is broken off, if the client has blocks
+    fork        waits for a child that releases and closes all it has, if the program can fork
+
+At the end of its input, the actor closes the client and returns, without a call of `exit`.
+An action without a result prints ok. A failure prints one of these, or else the error:
+
+    lost          the lock is lost, or the client is closed
+    denied        the login or a right is refused
+    unknown       the outcome is unknown
+    busy          the wait has ended, and another owner holds the lock
+    unavailable   no node has answered
+    aborted N     write N of a section, from 1, has failed, and nothing is written
+    invalid TEXT  the library itself refuses a step of a section, or a credentials file
+
+If the library fails as it starts, the actor prints the error and ends.
 """
 
 import json
