@@ -113,6 +113,7 @@ mod once;
 mod options;
 mod place;
 mod reply;
+mod serials;
 mod session;
 mod watch;
 
@@ -141,6 +142,7 @@ pub mod internal {
     pub use crate::login::tls::{AUTHORITY_NAME, BUILT_IN_ALPN, Tls};
     pub use crate::login::{pem, records};
     pub use crate::names::connect;
+    pub use crate::serials::{CallReply, Serials};
 }
 
 /// Compiles the example of the README.
