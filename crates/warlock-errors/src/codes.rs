@@ -23,12 +23,15 @@ catalogue! {
         Fenced = "FENCED" => "Stop the protected work.",
         /// The session has ended.
         NoSession = "NOSESSION" => "Stop the protected work and open a new session.",
-        /// The serial of `SESSION.ONCE` is neither the next one nor a used one. The third word of
-        /// the reply is the next serial. The command was not executed.
+        /// The call must wait for an earlier one, and was not executed. For `SESSION.ONCE`, the
+        /// third word of the reply is the next serial.
         Serial = "SERIAL" => "Send the calls with the missing serials first.",
-        /// The serial of `SESSION.ONCE` was used for another command, other arguments or another
+        /// The serial of the call was used for another command, other arguments or another
         /// database. The command was not executed.
         Mismatch = "MISMATCH" => "Repeat a call unchanged, and give each new call the next serial.",
+        /// The reply to a repeated `SESSION.CALL` or `LOCK.COMMIT` is no longer kept. The call may
+        /// have been executed, and will not be executed later.
+        NoReply = "NOREPLY" => "Check the data. Repeating the call does not help.",
         /// The id of a client of a shared object has expired. Its operations were not executed now,
         /// and the cluster no longer knows whether they were before.
         Expired = "EXPIRED" => "Take a new id, and check the object for those operations.",

@@ -49,7 +49,7 @@ pub use apply::reader::uses::KeyUses;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
-pub use commands::once::parse_serial;
+pub use commands::once::{parse_serial, parse_serial_with_gaps};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::proxy::remote::Remote;
 pub use commands::script_counts::ScriptCounts;
@@ -85,6 +85,7 @@ pub use warlock_keyspace::keyspace::by_user::ByUser;
 pub use warlock_keyspace::keyspace::clients::{ClientCounts, Presence, Process};
 pub use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 pub use warlock_keyspace::keyspace::events::live::{LiveChange, Subject};
+pub use warlock_keyspace::keyspace::events::streams::{SessionChange, Stream};
 pub use warlock_keyspace::keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use warlock_keyspace::keyspace::locks::changes::{
     EndedHold, EtcdContender, EtcdMove, EtcdPlace, Forcing, HoldEnd, LockChange, push_word,

@@ -343,6 +343,13 @@ pub const KEPT_OVERHEAD: u64 = 64;
 /// `-UNKNOWN`.
 pub const KEPT_PER_SESSION: u64 = 4096;
 
+/// Limit (once): Serials from the lowest on that `SESSION.CALL` and `LOCK.COMMIT` accept. A call
+/// with a higher one gets `-SERIAL`.
+pub const CALL_WINDOW: u64 = 4096;
+
+/// Limit (locks): Streams of one session on one node. A further one closes the oldest.
+pub const STREAMS_PER_SESSION: usize = 8;
+
 /// Limit (once): Bytes of the replies that one session keeps. The oldest are dropped.
 pub const KEPT_BYTES_PER_SESSION: u64 = 4 * 1024 * 1024;
 

@@ -249,6 +249,9 @@ features! {
     /// The state has the size of a backing Redis, and applies the memory limit to it. Before, only
     /// the nodes do.
     RedisSize since 7,
+    /// A lock request can have a longest hold, and a session can have calls whose serials have
+    /// gaps.
+    LockProtocol since 7,
 }
 
 #[cfg(test)]

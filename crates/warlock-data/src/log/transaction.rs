@@ -30,7 +30,12 @@ impl Transaction {
 
     /// Adds the command `name key`, to be executed in database `db`.
     pub fn push_on_key(&mut self, db: u8, name: &str, key: &[u8]) {
-        entry::encode(Head::command(db), [name.as_bytes(), key].into_iter(), &mut self.commands);
+        self.push_words(db, &[name.as_bytes(), key]);
+    }
+
+    /// Adds the command with these words, to be executed in database `db`.
+    pub fn push_words(&mut self, db: u8, words: &[&[u8]]) {
+        entry::encode(Head::command(db), words.iter().copied(), &mut self.commands);
         self.count += 1;
     }
 
@@ -91,7 +96,7 @@ impl Transaction {
 
     /// Has the commands so far executed once under `serial`. Nothing may be added afterwards.
     pub fn execute_once(&mut self, serial: Serial) {
-        self.push_stop(Stop::Once(serial.0.as_flattened()));
+        self.push_stop(Stop::Once(serial.encoded()));
     }
 
     /// Whether there is nothing to execute and nothing to check.
@@ -143,20 +148,58 @@ pub enum Stop<'a> {
     /// Before [`Once`](Self::Once): the node has refused the transaction, so it gets this error
     /// unless its serial was used. The commands are all there, or all left out.
     Refuse(&'a [u8]),
+    /// Before [`Once`](Self::Once): the parts are the writes of a section and a `LOCK.RELEASE`. If
+    /// the node has refused a write, the writes are left out, and this is the position of that
+    /// write (8) and its error.
+    Commit(&'a [u8]),
 }
 
 /// Names an exactly-once call: the number of its session, and its number there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Serial([[u8; 8]; 2]);
+pub struct Serial([[u8; 8]; 4]);
 
 impl Serial {
+    /// The serial of a `SESSION.ONCE`, whose calls are consecutive.
     pub const fn new(session: u64, number: u64) -> Self {
-        Self([session.to_le_bytes(), number.to_le_bytes()])
+        Self::with_gaps(session, number, 0, 0)
+    }
+
+    /// The serial of a call whose client waits for no call below `lowest`, which is at least 1. The
+    /// call must follow the serial `after`, unless that is 0.
+    pub const fn with_gaps(session: u64, number: u64, lowest: u64, after: u64) -> Self {
+        Self([
+            session.to_le_bytes(),
+            number.to_le_bytes(),
+            lowest.to_le_bytes(),
+            after.to_le_bytes(),
+        ])
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (session, rest) = split_number(bytes)?;
-        Some(Self::new(session, u64::from_le_bytes(rest.try_into().ok()?)))
+        match bytes.as_chunks() {
+            (&[session, number], []) => Some(Self([session, number, [0; 8], [0; 8]])),
+            (&[session, number, lowest, after], []) => Some(Self([session, number, lowest, after])),
+            _ => None,
+        }
+    }
+
+    fn encoded(&self) -> &[u8] {
+        self.0[..if self.allows_gaps() { 4 } else { 2 }].as_flattened()
+    }
+
+    /// Whether the call is a `SESSION.CALL` or a `LOCK.COMMIT`.
+    pub const fn allows_gaps(self) -> bool {
+        self.lowest() > 0
+    }
+
+    /// The lowest serial for which the client still waits.
+    pub const fn lowest(self) -> u64 {
+        u64::from_le_bytes(self.0[2])
+    }
+
+    /// The serial that must be executed or given up before this call, or 0.
+    pub const fn after(self) -> u64 {
+        u64::from_le_bytes(self.0[3])
     }
 
     pub const fn session(self) -> u64 {
@@ -179,6 +222,7 @@ impl<'a> Stop<'a> {
             Self::Track => [b"TRACK", b""],
             Self::Once(serial) => [b"ONCE", serial],
             Self::Refuse(error) => [b"REFUSE", error],
+            Self::Commit(refusal) => [b"COMMIT", refusal],
         }
     }
 
@@ -192,6 +236,7 @@ impl<'a> Stop<'a> {
             (b"TRACK", _) => Self::Track,
             (b"ONCE", serial) => Self::Once(serial),
             (b"REFUSE", error) => Self::Refuse(error),
+            (b"COMMIT", refusal) => Self::Commit(refusal),
             _ => return None,
         })
     }

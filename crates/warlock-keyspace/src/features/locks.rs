@@ -13,14 +13,14 @@
 //! Sessions   'S' number   a `Session`, and its user
 //!            'B' number   sorted set: the claims of that session
 //!            'I'          sorted set: the sessions, by their number
-//! Claims     'R' number   a `Claim`, and its user
+//! Claims     'R' number   a `Claim`, its user, and whether it has a longest hold
 //!            'Q'          sorted set: the claims that wait, by their number
 //! Queues     'L' name     string: token and owner of the only claim; or a
 //!                         sorted set: owners, by the number of their claim; negative once admitted
 //! Admission  'N'          sorted set: names at which somebody may be next, by log time since when
 //! Sweeps     'F'          sorted set: forced names, by the number below which holders are over
 //!            'W' number   sorted set: the clients that wait for the end of that sweep
-//! Calls      'O' number   the last serial of that session, and what it keeps
+//! Calls      'O' number   the used serials of that session, and what it keeps
 //!            'K' number   list: the kept replies of that session, oldest first
 //!            'A'          sorted set: sessions, by the log time of their oldest kept reply
 //!            'U'          the bytes of all kept replies
@@ -51,12 +51,13 @@ mod rights;
 mod sessions;
 mod summary;
 mod sweeps;
+mod window;
 
 use warlock_data::base::limits::{LOCK_WORK_ALWAYS, LOCK_WORK_PER_BATCH, LOCKS};
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 
-pub use self::calls::{Calls, Kept};
+pub use self::calls::{Calls, Kept, MIXED_CALLS, SerialStatus};
 pub use self::claims::{Claim, Claims, SHARED, Word};
 pub use self::counters::store_counters;
 pub use self::deadlines::Deadlines;
@@ -64,6 +65,7 @@ pub use self::derived::{load, upgrade};
 pub use self::endings::Endings;
 pub use self::grants::{Acquired, Grants, withdraw_queued};
 pub use self::invariants::{LockChecks, assert_invariants};
+pub use self::notices::EndReport;
 pub use self::outage::excuse_outage;
 pub(crate) use self::owners::{count_held, end_held};
 pub use self::queues::{LINE, LinePart, Queues};
@@ -119,6 +121,11 @@ impl<'a> Locks<'_, 'a> {
     /// Tells the history that the user of the step takes a name from its holders.
     pub fn note_forcing(&mut self, name: &[u8], reason: &[u8]) {
         self.notices().forcing(name, reason);
+    }
+
+    /// The highest token or session id that was issued.
+    pub fn last_number(&mut self) -> u64 {
+        self.counters().get().last_number
     }
 
     /// Lets this step do so much work that a later batch could do, whatever its batch has done.

@@ -5,6 +5,7 @@
 //! clients creates none.
 
 pub mod live;
+pub mod streams;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use warlock_data::base::limits::{DATABASES, DENIALS_PER_ENTRY, LOGGED_LENGTH, WO
 use warlock_data::log::entry::{ConnectionId, EntryId};
 
 use self::live::LiveChange;
+use self::streams::{SessionChange, Stream, Streams};
 use super::refusals::{Addressee, Context, Refusal};
 use super::settings::Settings;
 
@@ -84,6 +86,13 @@ pub enum Event {
     Flushed,
     /// A change for the clients that watch this node.
     Live(Box<LiveChange>),
+    /// A change of a session that a client of this node watches.
+    Streamed {
+        /// The stream of that client.
+        to: Stream,
+        /// The change.
+        change: Box<SessionChange>,
+    },
     /// A notification has not reached those who listen to patterns: to try all would take too long.
     PatternsUntried,
     /// A line for the log of this node; no client is told.
@@ -131,6 +140,7 @@ impl Event {
                 Self::Logged(line) | Self::Audited(_, line) => line.capacity(),
                 Self::Glimpsed { glimpses, .. } => glimpses.len() * size_of::<Glimpse>(),
                 Self::Live(change) => change.length(),
+                Self::Streamed { change, .. } => change.length(),
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
                 | Self::Dropped { .. }
@@ -158,6 +168,7 @@ pub struct Events {
     pub has_new_tracker: bool,
     /// A client of this node has sent `WARLOCK WATCH`.
     pub is_watched: bool,
+    pub(crate) streams: Streams,
 }
 
 impl Default for Events {
@@ -169,6 +180,7 @@ impl Default for Events {
             denials: 0,
             has_new_tracker: false,
             is_watched: false,
+            streams: Streams::default(),
         }
     }
 }
@@ -250,6 +262,7 @@ impl Events {
     }
 
     pub fn take(&mut self) -> Vec<Event> {
+        self.streams.remove_ended(&self.list);
         std::mem::take(&mut self.list)
     }
 }

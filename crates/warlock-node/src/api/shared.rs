@@ -10,7 +10,7 @@ use warlock_paxos::limits::DATE_DRIFT_MICROS;
 use warlock_paxos::{Instant, LogTime, Membership, Run, Slot, Span, Timing, mutant};
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
-use warlock_store::{ClockFreeReads, FEATURE_FLOOR, Reader};
+use warlock_store::{ClockFreeReads, FEATURE_FLOOR, FEATURE_VERSION, Reader};
 use warlock_wal::ClusterId;
 
 use super::read_proof::ReadProof;
@@ -451,6 +451,13 @@ impl Shared {
         // A batch publishes its version before its slot.
         self.store.next_slot() > Slot::FIRST.position()
             && self.store.feature_version() < FEATURE_FLOOR
+    }
+
+    /// The feature version that clients may use. The first batch of a new cluster puts the newest
+    /// one into force.
+    pub(crate) fn served_version(&self) -> u32 {
+        let is_new = self.store.next_slot() == Slot::FIRST.position();
+        if is_new { FEATURE_VERSION } else { self.store.feature_version() }
     }
 
     /// Whether the node has yet to replay an act that restricts its HTTP port.

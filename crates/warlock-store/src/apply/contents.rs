@@ -1,6 +1,7 @@
 //! Looks at the commands of an entry before it is executed.
 
 use warlock_data::base::placement::Hasher;
+use warlock_data::base::version::Version;
 use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Arrival, Entries, EntryId, Head, Kind};
 use warlock_data::log::transaction::{Registration, Stop, parts};
@@ -96,9 +97,12 @@ impl EntryContents<'_> {
     }
 
     /// What is stored with it, if its client has this address.
-    pub(super) fn envelope(self, address: Vec<u8>) -> Envelope {
-        let renews = self
-            .any(|spec, request| spec.renewal(&request) != Renewal::Never && !spec.runs_script());
+    pub(super) fn envelope(self, address: Vec<u8>, version: Version) -> Envelope {
+        let renews = self.any(|spec, request| {
+            spec.renewal(&request) != Renewal::Never
+                && !spec.runs_script()
+                && spec.feature_version_of(&request) <= version.number()
+        });
         let binds = self.may_block() || self.any(|spec, _| spec.is_subscription()) || self.tracks();
         let renewal_us = self.head.arrival.and_then(Arrival::known_us).filter(|_| renews);
         Envelope { renewal_us, binds, address }

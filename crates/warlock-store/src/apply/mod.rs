@@ -4,6 +4,7 @@ mod admin;
 pub(crate) mod applier;
 pub(crate) mod backend;
 pub(crate) mod budget;
+mod commit;
 pub(crate) mod compound;
 mod contents;
 pub(crate) mod fetch;

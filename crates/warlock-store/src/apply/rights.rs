@@ -11,7 +11,7 @@ use warlock_data::base::limits::CLIENTS;
 use warlock_data::base::version::Feature;
 use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Entries, User};
-use warlock_data::log::transaction::{Part, Registration, Stop, Transaction};
+use warlock_data::log::transaction::{Part, Registration, Serial, Stop, Transaction};
 use warlock_keyspace::features::clients::blocked::end_wait;
 use warlock_keyspace::features::clients::subscriptions;
 use warlock_keyspace::features::etcd;
@@ -22,11 +22,13 @@ use warlock_keyspace::keyspace::clients::blocked::{Waiter, Wanted};
 use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::refusals::Context;
 use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_keyspace::keyspace::state::State;
-use warlock_resp::{RequestSpans, mutant};
+use warlock_resp::{Request, RequestSpans, mutant};
 
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::{judge_migration, judge_words};
+use crate::commands::spec::{CommandSpec, Property, Wrapper};
 use crate::commands::table::authorize_name;
 
 /// Checks a directive that stands for a command of a client. Those of nodes need no right, and an
@@ -83,7 +85,7 @@ pub(super) fn judge_transaction(
     let verdict = parts.iter().try_for_each(|part| {
         let Some((db, request)) = part.command() else { return judge_stop(state, part.stop()) };
         match known.check(shared, &request) {
-            Ok(spec) => known.judge(state, (spec, &request), db.into()),
+            Ok(spec) => known.judge(state, (spec, &known_part(shared, spec, request)), db.into()),
             // It gets its own error, and does nothing.
             Err(_) => Ok(()),
         }
@@ -100,10 +102,23 @@ pub(super) fn judge_transaction(
     })
 }
 
+/// A request without a wrapped command that is new in feature version 7, until that is in force.
+fn known_part<'r>(shared: &Shared, spec: &CommandSpec, request: Request<'r>) -> Request<'r> {
+    if shared.has(Feature::LockProtocol) {
+        return request;
+    }
+    let is_new =
+        |it: &CommandSpec| it.wrapper == Some(Wrapper::Call) || it.has(Property::OpensStream);
+    let unknown = spec.innermost(&request).filter(|(inner, _)| is_new(inner));
+    request.part(0..request.len() - unknown.map_or(0, |(_, inner)| inner.len()))
+}
+
 /// Checks an act or a serial of a transaction. The client's node judges the other stops.
 fn judge_stop(state: &State, stop: Option<Stop<'_>>) -> Result<(), Denial> {
-    if let Some(Stop::Once(_)) = stop {
-        return judge_words(&state.access, (state.user, 0), &[b"session.once"]);
+    if let Some(Stop::Once(serial)) = stop {
+        let allows_gaps = Serial::decode(serial).is_some_and(Serial::allows_gaps);
+        let name = if allows_gaps { CommandSpec::CALL } else { CommandSpec::ONCE };
+        return judge_words(&state.access, (state.user, 0), &[name.as_bytes()]);
     }
     let Some(Stop::Act(act)) = stop else { return Ok(()) };
     let Some(command) = Act::decode(act).and_then(|act| act.command) else { return Ok(()) };

@@ -19,10 +19,11 @@ use warlock_keyspace::keyspace::refusals::Context;
 use warlock_keyspace::keyspace::scope::{Budget, Scope};
 use warlock_resp::{Protocol, ReplyWriter, Request, mutant};
 
+use super::commit;
 use super::rights::{judge_migration_step, judge_transaction};
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
-use crate::commands::once::{self, Call};
+use crate::commands::once::{self, Call, CallKind};
 use crate::commands::redis_capacity;
 use crate::commands::room::{self, Route};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
@@ -68,6 +69,15 @@ fn execute_all(
         return Vec::new();
     };
     scope.seed = executor.seed;
+    if let [commands @ .., commit, once] = &parts[..]
+        && let (Some(Stop::Commit(refusal)), Some(Stop::Once(serial))) =
+            (commit.stop(), once.stop())
+    {
+        if let Err(error) = commit::answer(scope, executor, commands, (refusal, serial), reply) {
+            reply.error(&error.text(commit::NAME));
+        }
+        return Vec::new();
+    }
     let verdict = match request.name() == transaction::MIGRATION {
         true => judge_migration_step(scope, &parts),
         false => judge_transaction(scope, &executor.commands, &parts),
@@ -103,7 +113,7 @@ fn perform_once(
     };
     let outcome = admit_once(scope, executor, parts).and_then(|commands| {
         let serial = Serial::decode(serial).ok_or(DAMAGED)?;
-        let call = Call { serial, commands: &commands, is_transaction: true, is_read: false };
+        let call = Call { serial, commands: &commands, kind: CallKind::Transaction };
         if let Some(error) = refusal {
             return call.repeat_or_refuse(scope, executor, reply, error);
         }
@@ -166,69 +176,95 @@ fn perform(
         }
         clients::enter(scope, caller);
     }
-    let (position, notified) = (reply.position(), scope.state().settings.notified);
+    let position = reply.position();
+    let outcome = run_atomically(scope, parts, reply, |step| {
+        run(step, executor, parts, subscriber.is_some())
+    });
+    outcome.unwrap_or_else(|error| {
+        reply.take_back_to(position);
+        reply.error(&error.text("exec"));
+        Vec::new()
+    })
+}
+
+/// Begins the array of replies, and has `run` execute the parts. If that fails, all its changes are
+/// undone.
+pub(super) fn run_atomically<'s, 'a, 'r, T: Default, E>(
+    scope: &'s mut Scope<'a>,
+    parts: &'s [Part<'s>],
+    reply: &'s mut ReplyWriter<'r>,
+    run: impl FnOnce(&mut Step<'s, 'a, 'r>) -> Result<T, E>,
+) -> Result<T, E> {
+    let notified = scope.state().settings.notified;
     reply.array(parts.iter().filter(|part| part.command().is_some()).count());
-    let Some(first) = parts.first() else { return Vec::new() };
+    let Some(first) = parts.first() else { return Ok(T::default()) };
     scope.state_mut().begin_changes();
     if !mutant!(HalfTransaction) {
         keep_whole(scope);
     }
     scope.budget = Budget::of(TRANSACTION_WORK_MAX);
     let step = &mut Step::new(scope, first.request(), reply);
-    let outcome = run(step, executor, parts, subscriber.is_some());
+    let outcome = run(step);
     step.scope.state_mut().settings.notified = notified;
     step.scope.state_mut().events.has_new_tracker = false;
     match &outcome {
         Ok(_) => step.scope.state_mut().end_changes(),
-        Err(error) => {
-            step.scope.undo_changes();
-            step.reply.take_back_to(position);
-            step.reply.error(&error.text("exec"));
-        }
+        Err(_) => step.scope.undo_changes(),
     }
-    outcome.unwrap_or_default()
+    outcome
 }
 
 /// Goes through the parts. After an error, all that they have done has to be taken back.
-#[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
 fn run<'s>(
     step: &mut Step<'s, '_, '_>,
     executor: &mut Executor,
     parts: &'s [Part<'s>],
     may_subscribe: bool,
 ) -> Outcome<Vec<Passed>> {
-    let backend = step.scope.shared.backend;
     let (seed, mut passed) = (step.scope.seed, Vec::new());
     for (index, part) in (1..).zip(parts) {
-        let Some((db, request)) = part.command() else {
-            passed.extend(part.stop().map(|stop| pass(step, stop, may_subscribe)));
-            continue;
-        };
-        // Which protocol a kept reply is asked for in depends on its command.
-        if backend.is_remote() && !step.scope.is_kept && executor.pipeline.is_empty() {
-            let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
-            let protocol =
-                step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
-            executor.execute_ahead(step.scope, [rest].into_iter(), Some(protocol), |_, _, _| false);
+        match part.stop() {
+            Some(stop) => passed.push(pass(step, stop, may_subscribe)),
+            None => run_command(step, executor, part, (seed, index), may_subscribe)?,
         }
-        step.request = request;
-        step.scope.select(usize::from(db));
-        // A replica that skips reads must draw the same random numbers as the others.
-        step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
-        step.reply.begin_part();
-        if backend.can_undo() && !mutant!(HalfTransaction) {
-            admit(step.scope, request)?;
-        }
-        execute(step, executor, may_subscribe);
-        if step.scope.budget.is_exhausted() && backend.can_undo() {
-            let lacks_memory = step.scope.script_bytes == u64::MAX;
-            return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER }.into());
-        }
-        room::check_commands(step.scope)?;
-        // All replies are one to the client. What is for nobody has no room at all.
-        step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
     }
     room::check_excess(step.scope).map(|()| passed)
+}
+
+/// Executes the command that is the part with this `index` of a step with this `seed`. An error
+/// concerns the whole step; that of the command itself is its reply.
+#[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
+pub(super) fn run_command<'s>(
+    step: &mut Step<'s, '_, '_>,
+    executor: &mut Executor,
+    part: &'s Part<'s>,
+    (seed, index): (u64, u64),
+    may_subscribe: bool,
+) -> Outcome {
+    let (backend, (db, request)) = (step.scope.shared.backend, part.command().ok_or(DAMAGED)?);
+    // Which protocol a kept reply is asked for in depends on its command.
+    if backend.is_remote() && !step.scope.is_kept && executor.pipeline.is_empty() {
+        let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
+        let protocol = step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
+        executor.execute_ahead(step.scope, [rest].into_iter(), Some(protocol), |_, _, _| false);
+    }
+    step.request = request;
+    step.scope.select(usize::from(db));
+    // A replica that skips reads must draw the same random numbers as the others.
+    step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
+    step.reply.begin_part();
+    if backend.can_undo() && !mutant!(HalfTransaction) {
+        admit(step.scope, request)?;
+    }
+    execute(step, executor, may_subscribe);
+    if step.scope.budget.is_exhausted() && backend.can_undo() {
+        let lacks_memory = step.scope.script_bytes == u64::MAX;
+        return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER }.into());
+    }
+    room::check_commands(step.scope)?;
+    // All replies are one to the client. What is for nobody has no room at all.
+    step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
+    Ok(())
 }
 
 /// Refuses the whole transaction if one of its commands has no room.
@@ -239,7 +275,7 @@ fn admit(scope: &mut Scope<'_>, request: Request<'_>) -> Outcome {
     room::admit(scope, spec, &request, Route::Client)
 }
 
-const DAMAGED: &str = "ERR the transaction was damaged on its way into the log";
+pub(super) const DAMAGED: &str = "ERR the transaction was damaged on its way into the log";
 
 const TOO_MUCH_TOGETHER: &str = "ERR the transaction would work on too many elements, and hold up \
                                  everybody: it was not executed";
@@ -286,7 +322,7 @@ fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>, may_subscribe: bool) -> Pas
         Stop::Count if state.author.is_some() => {
             Passed::Look(Some(Box::new(key_counts(step.scope))), subscriptions)
         }
-        Stop::Look | Stop::Count | Stop::Once(_) | Stop::Refuse(_) => {
+        Stop::Look | Stop::Count | Stop::Once(_) | Stop::Refuse(_) | Stop::Commit(_) => {
             Passed::Look(None, subscriptions)
         }
         Stop::Speak(protocol) => {

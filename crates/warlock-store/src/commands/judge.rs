@@ -127,6 +127,12 @@ impl CommandSpec {
         judge_words(access, (user, 0), &[command.as_bytes(), name]).is_ok()
     }
 
+    /// Whether a user may run `SESSION.WATCH`.
+    #[must_use]
+    pub fn may_watch_sessions(access: &Access, user: User) -> bool {
+        judge_words(access, (user, 0), &[b"session.watch"]).is_ok()
+    }
+
     /// Checks what `-@read` and `-@write` mean for a command on etcd keys.
     ///
     /// # Errors

@@ -131,10 +131,10 @@ pub(crate) static EARLIER: &[Differences] = &[
     // Release 0.6.0.
     Differences {
         version: 6,
-        missing_commands: &[],
+        missing_commands: &["session.call", "session.watch"],
         missing_directives: &["SIZE"],
         missing_settings: &[],
-        lengths: &[],
+        lengths: &[("lock.release", 3), ("session.renew", 2)],
         summaries: &[],
     },
 ];
@@ -231,11 +231,17 @@ fn differences(version: Version) -> impl Iterator<Item = &'static Differences> {
 }
 
 impl CommandSpec {
-    /// The first feature version that has the command and subcommand of `request`.
+    /// The first feature version that has the command, the subcommand and the length of `request`.
     #[must_use]
     pub fn feature_version_of(&self, request: &Request<'_>) -> u32 {
         let names = [self.name, self.name_of(request)];
-        let lacks = |it: &&Differences| names.iter().any(|name| it.missing_commands.contains(name));
+        let is_longer = |(name, length): &(&str, u8)| {
+            *name == self.name && request.len() > usize::from(*length)
+        };
+        let lacks = |it: &&Differences| {
+            names.iter().any(|name| it.missing_commands.contains(name))
+                || it.lengths.iter().any(is_longer)
+        };
         EARLIER.iter().rfind(lacks).map_or(Version::FIRST.number(), |it| it.version + 1)
     }
 

@@ -94,7 +94,7 @@ const TOO_MANY_KEYS: CommandError = CommandError::refused(script::TOO_MANY_KEYS)
 const NO_KEYS: CommandError = CommandError::refused("ERR numkeys should be greater than 0");
 
 /// Fails with this error reply, which has no leading `-`.
-fn refuse<T>(text: impl Into<Cow<'static, str>>) -> Outcome<T> {
+pub(crate) fn refuse<T>(text: impl Into<Cow<'static, str>>) -> Outcome<T> {
     Err(CommandError::Refused(text.into()))
 }
 

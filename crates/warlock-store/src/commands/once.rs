@@ -1,8 +1,10 @@
-//! `SESSION.ONCE`: executes a command or a transaction once, however often it is sent.
+//! `SESSION.ONCE` and `SESSION.CALL`: execute a command or a transaction once, however often it is
+//! sent. The serials of the first are consecutive, and those of the second may have [`gaps`].
 //!
 //! The reply becomes part of the state. Every replica therefore writes it, in RESP3 and with the
 //! same room, also if no client of its node waits. [`protocols`] turns it into what an asker gets.
 
+mod gaps;
 mod protocols;
 
 use warlock_data::base::limits::KEPT_REPLY_LENGTH;
@@ -10,25 +12,29 @@ use warlock_data::log::entry::User;
 use warlock_data::log::transaction::Serial;
 use warlock_errors::texts::SERIAL_EXPECTED;
 use warlock_errors::{REPLY_DROPPED, SESSION_ENDED};
-use warlock_keyspace::features::locks::{Kept, Locks};
+use warlock_keyspace::features::locks::{Kept, Locks, MIXED_CALLS};
 use warlock_keyspace::keyspace::events::LOST_REPLY;
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::Xxh3;
 
+pub use self::gaps::parse_serial_with_gaps;
 use super::locks::parse_number;
 use crate::commands::executor::Executor;
 use crate::commands::room::{self, Route};
-use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
+use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Property, Wrapper};
 use crate::commands::step::{KEPT_ROOM, Step};
 use crate::commands::table::lookup;
 use crate::commands::{CommandError, Outcome, parse_count, proxy, refuse};
 
-/// Reads the session and the serial of a request for `SESSION.ONCE`.
+/// Reads the session and the serial of a request for `SESSION.ONCE` or `SESSION.CALL`.
 ///
 /// # Errors
 /// One of them is no number.
 pub fn parse_serial(request: Request<'_>) -> Result<Serial, CommandError> {
+    if request.name().eq_ignore_ascii_case(CommandSpec::CALL.as_bytes()) {
+        return parse_serial_with_gaps(request, request.arg(4).unwrap_or_default());
+    }
     let session = parse_number(request.arg(1).unwrap_or_default())?;
     let number = parse_count(request.arg(2).unwrap_or_default());
     Ok(Serial::new(session, number.map_err(|_| "ERR a serial is a number, counted from 1")?))
@@ -37,6 +43,9 @@ pub fn parse_serial(request: Request<'_>) -> Result<Serial, CommandError> {
 impl CommandSpec {
     /// The name of `SESSION.ONCE`.
     pub const ONCE: &str = "session.once";
+
+    /// The name of `SESSION.CALL`.
+    pub const CALL: &str = "session.call";
 
     /// The error for a command that `SESSION.ONCE` does not take.
     pub const NOT_ONCE: &str = "ERR SESSION.ONCE takes a command on data, a script or EXEC, and no \
@@ -53,21 +62,22 @@ impl CommandSpec {
 }
 
 impl Step<'_, '_, '_> {
-    /// Executes `SESSION.ONCE`.
+    /// Executes `SESSION.ONCE` or `SESSION.CALL`.
     pub(crate) fn run_once(&mut self, executor: &mut Executor) -> Outcome {
         if self.scope.state().undo.is_some() {
             return refuse(CommandSpec::ONCE_QUEUED);
         }
         let serial = parse_serial(self.request)?;
-        let request = Wrapper::inner(self.request);
+        let wrapper = if serial.allows_gaps() { Wrapper::Call } else { Wrapper::Once };
+        let request = wrapper.inner(self.request);
         let commands = [(self.scope.db, request)];
         let spec = executor.commands.check(self.scope.shared, &request)?;
         let (last, words) = admit(self.scope, executor, (spec, request))?;
         if matches!(last.class_of(&words), Class::Connection(_)) {
             return refuse(CommandSpec::NOT_ONCE);
         }
-        let is_read = last.class == Class::Read;
-        let call = Call { serial, commands: &commands, is_transaction: false, is_read };
+        let kind = if last.class == Class::Read { CallKind::Read } else { CallKind::Write };
+        let call = Call { serial, commands: &commands, kind };
         call.answer(self.scope, executor, self.reply, |scope, executor, reply| {
             if let Err(error) = room::admit(scope, last, &words, Route::Once) {
                 return reply.error(&error.text(last.name));
@@ -86,7 +96,11 @@ pub(crate) fn admit<'r>(
     if let Some(inner) = spec.wrapped(&request).filter(|_| spec.wrapper == Some(Wrapper::Guard)) {
         (spec, request) = (executor.commands.check(scope.shared, &inner)?, inner);
     }
-    if spec.wrapper.is_some() || spec.is_subscription() || spec.group == Group::Etcd {
+    if spec.wrapper.is_some()
+        || spec.is_subscription()
+        || spec.has(Property::OpensStream)
+        || spec.group == Group::Etcd
+    {
         return refuse(CommandSpec::NOT_ONCE);
     }
     // A replica without an index of its keys may refuse what the others list.
@@ -105,9 +119,28 @@ pub(crate) struct Call<'c> {
     pub(crate) serial: Serial,
     /// Each with its database.
     pub(crate) commands: &'c [(usize, Request<'c>)],
-    pub(crate) is_transaction: bool,
-    /// It is a single read, which may be guarded.
-    pub(crate) is_read: bool,
+    pub(crate) kind: CallKind,
+}
+
+/// What a call consists of. A single command may be guarded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum CallKind {
+    Read,
+    Write,
+    Transaction,
+    /// The writes of a section, and its release.
+    Commit,
+}
+
+/// The reply of a call that has just been executed, in RESP3.
+struct Executed {
+    bytes: Vec<u8>,
+    /// The reply is short enough to be kept.
+    is_short: bool,
+    /// Replicas may have written different replies.
+    is_beyond_room: bool,
+    /// This node had no memory for the reply.
+    is_lost: bool,
 }
 
 impl Call<'_> {
@@ -119,43 +152,39 @@ impl Call<'_> {
         reply: &mut ReplyWriter<'_>,
         execute: impl FnOnce(&mut Scope<'a>, &mut Executor, &mut ReplyWriter<'_>),
     ) -> Outcome {
-        let (id, fingerprint) = (self.serial.session(), self.fingerprint(scope));
+        if self.serial.allows_gaps() {
+            return self.answer_with_gaps(scope, executor, reply, execute);
+        }
+        let fingerprint = self.fingerprint(scope);
         if let Some(kept) = Locks::with(scope, |locks| self.look_up(locks, fingerprint))? {
             protocols::write(&kept, self, reply);
             executor.meter.add(kept.len() as u64);
             return Ok(());
         }
-        let mut bytes = Vec::new();
-        let mut aside = reply.aside(&mut bytes, KEPT_ROOM);
-        (scope.is_kept, executor.scripts.has_written) = (true, false);
-        execute(scope, executor, &mut aside);
-        scope.is_kept = false;
-        let is_beyond_room = aside.longest() > KEPT_ROOM;
-        let is_short = aside.longest() <= KEPT_REPLY_LENGTH;
-        #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
-        let is_lost = aside.is_out_of_bounds();
+        let executed = Executed::run(scope, executor, reply, execute);
         // A transaction that fails as a whole is taken back.
-        let may_be_refused = self.is_transaction || !executor.scripts.has_written;
-        let is_refused = may_be_refused && is_refusal(&bytes);
+        let may_be_refused = self.kind == CallKind::Transaction || !executor.scripts.has_written;
+        let is_refused = may_be_refused && is_refusal(&executed.bytes);
         // Only the client's node continues a read beyond the room. What it finds there, such as a
         // forbidden feed, must not decide whether the serial is used.
-        let is_refused_here = is_refused && self.is_read && is_beyond_room;
+        let is_refused_here = is_refused && self.kind == CallKind::Read && executed.is_beyond_room;
         let is_used = !executor.scripts.is_deferred() && (!is_refused || is_refused_here);
-        if is_short && scope.shared.backend.is_remote() {
-            bytes = protocols::with_own_digits(&bytes);
-        }
-        match is_lost {
+        match executed.is_lost {
             true => reply.error(LOST_REPLY),
             false if is_refused_here => reply.error(REPLY_DROPPED),
-            false => protocols::write(&bytes, self, reply),
+            false => protocols::write(&executed.bytes, self, reply),
         }
-        let reply = if is_short { bytes } else { Vec::new() };
-        if !is_used {
-            return Ok(());
-        }
+        if is_used { self.keep(scope, fingerprint, executed) } else { Ok(()) }
+    }
+
+    /// Uses the serial.
+    fn keep(self, scope: &mut Scope<'_>, fingerprint: u128, executed: Executed) -> Outcome {
+        let reply = if executed.is_short { executed.bytes } else { Vec::new() };
         // The call may have closed its own session.
-        Locks::with(scope, |locks| match locks.sessions().get(id)? {
-            Some(session) => locks.calls().keep(id, session.user, &Kept { fingerprint, reply }),
+        Locks::with(scope, |locks| match locks.sessions().get(self.serial.session())? {
+            Some(session) => {
+                locks.calls().keep(self.serial, session.user, &Kept { fingerprint, reply })
+            }
             None => Ok(()),
         })
     }
@@ -169,6 +198,11 @@ impl Call<'_> {
         reply: &mut ReplyWriter<'_>,
         error: &[u8],
     ) -> Outcome {
+        if self.serial.allows_gaps() {
+            return self.answer_with_gaps(scope, executor, reply, |_, _, reply| {
+                reply.error(&String::from_utf8_lossy(error));
+            });
+        }
         let (id, fingerprint) = (self.serial.session(), self.fingerprint(scope));
         let kept = Locks::with(scope, |locks| -> Outcome<_> {
             locks.rights().own_session(id)?.ok_or(SESSION_ENDED)?;
@@ -190,6 +224,9 @@ impl Call<'_> {
     fn look_up(self, locks: &mut Locks<'_, '_>, fingerprint: u128) -> Outcome<Option<Vec<u8>>> {
         let (id, serial) = (self.serial.session(), self.serial.number());
         locks.rights().own_session(id)?.ok_or(SESSION_ENDED)?;
+        if locks.calls().allows_gaps(id)? {
+            return Err(MIXED_CALLS);
+        }
         let last = locks.calls().last_serial(id)?;
         if serial == last + 1 || (serial == last && mutant!(OnceRunsAgain)) {
             return Ok(None);
@@ -218,7 +255,11 @@ impl Call<'_> {
         let user = Some(scope.state().user).filter(|it| *it != User::ANONYMOUS);
         let mut hasher = Xxh3::new();
         hasher.update(&(user.unwrap_or(User::DEFAULT).0 as u64).to_le_bytes());
-        hasher.update(&[self.is_transaction.into()]);
+        hasher.update(&[match self.kind {
+            CallKind::Read | CallKind::Write => 0,
+            CallKind::Transaction => 1,
+            CallKind::Commit => 2,
+        }]);
         for (db, request) in self.commands {
             hasher.update([*db as u64, request.len() as u64].map(u64::to_le_bytes).as_flattened());
             let (first, has_subcommands) = last_command(*request);
@@ -232,6 +273,30 @@ impl Call<'_> {
             }
         }
         hasher.digest128()
+    }
+}
+
+impl Executed {
+    /// Has `execute` write a reply that is the same on all replicas, as far as it can be kept.
+    fn run<'a>(
+        scope: &mut Scope<'a>,
+        executor: &mut Executor,
+        reply: &ReplyWriter<'_>,
+        execute: impl FnOnce(&mut Scope<'a>, &mut Executor, &mut ReplyWriter<'_>),
+    ) -> Self {
+        let mut bytes = Vec::new();
+        let mut aside = reply.aside(&mut bytes, KEPT_ROOM);
+        (scope.is_kept, executor.scripts.has_written) = (true, false);
+        execute(scope, executor, &mut aside);
+        scope.is_kept = false;
+        let is_beyond_room = aside.longest() > KEPT_ROOM;
+        let is_short = aside.longest() <= KEPT_REPLY_LENGTH;
+        #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
+        let is_lost = aside.is_out_of_bounds();
+        if is_short && scope.shared.backend.is_remote() {
+            bytes = protocols::with_own_digits(&bytes);
+        }
+        Self { bytes, is_short, is_beyond_room, is_lost }
     }
 }
 

@@ -25,7 +25,7 @@ use super::{REPLY_TOO_LONG, parse_integer};
 
 /// The room for a kept reply on any node. No string is left out before the reply is too long to be
 /// kept, so all replicas agree on whether it is.
-pub(super) const KEPT_ROOM: usize = 2 * KEPT_REPLY_LENGTH;
+pub(crate) const KEPT_ROOM: usize = 2 * KEPT_REPLY_LENGTH;
 
 /// The least limit for the reply to a read that is kept. Unlike the room, a limit also counts the
 /// header of the last string. With this margin, no node cuts a read that fits the room.
@@ -53,7 +53,7 @@ pub(crate) trait Host {
     /// Executes the request of `step`.
     fn run(&mut self, step: &mut Step<'_, '_, '_>, spec: &CommandSpec);
 
-    /// Executes `SESSION.ONCE`.
+    /// Executes `SESSION.ONCE` or `SESSION.CALL`.
     fn run_once(&mut self, step: &mut Step<'_, '_, '_>) -> Outcome;
 
     /// The script that was last looked up.

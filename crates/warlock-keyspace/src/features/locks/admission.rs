@@ -64,7 +64,9 @@ impl Admission<'_, '_> {
             (Some(0), _)
                 if !locks.claims().lasts(number, &claim)? && !mutant!(DeadWaiterGranted) =>
             {
-                locks.grants().leave(number, &claim, HoldEnd::Expired, &mut self.freed)?;
+                let is_withdrawn = claim.deadline_ms == Some(0);
+                let end = if is_withdrawn { HoldEnd::Expired } else { HoldEnd::SessionExpired };
+                locks.grants().leave(number, &claim, end.into(), &mut self.freed)?;
             }
             (Some(0), None) => _ = locks.grants().hand_over(number, &mut claim)?,
             (missing, client) => {

@@ -1,37 +1,73 @@
 //! Remembers the exactly-once calls of each session, and keeps the replies to the newest ones.
 //!
-//! The last serial alone prevents a second execution, and lasts as long as its session. Replies are
-//! dropped oldest first: within a session, and among those of the user who keeps most (T4).
+//! The last serial alone prevents a second execution, or a [`Window`] if the serials may have gaps.
+//! Both last as long as their session. Replies are dropped oldest first: within a session, and
+//! among those of the user who keeps most (T4).
 
-use warlock_data::base::error::Outcome;
+use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{
-    KEPT_BYTES_LEAST, KEPT_BYTES_MAX, KEPT_BYTES_PER_SESSION, KEPT_MEMORY_SHARE, KEPT_OVERHEAD,
-    KEPT_PER_SESSION,
+    CALL_WINDOW, KEPT_BYTES_LEAST, KEPT_BYTES_MAX, KEPT_BYTES_PER_SESSION, KEPT_MEMORY_SHARE,
+    KEPT_OVERHEAD, KEPT_PER_SESSION,
 };
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
+use warlock_data::log::transaction::Serial;
 use warlock_data::value::list::{End, List};
+use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::Locks;
 use super::records::{encoded, number_in, number_of, numbered};
+use super::window::Window;
 use crate::keyspace::app_usage::Resource;
 use crate::keyspace::locks::holdings::{HoldingChange, KeptReplies};
 
 /// What a session has used, and keeps.
-#[derive(Clone, Copy, Debug, Default, SchemaRead, SchemaWrite)]
+#[derive(Clone, Debug, Default, SchemaRead, SchemaWrite)]
 struct Usage {
+    /// The highest serial that was executed.
     last_serial: u64,
     /// So many of the newest calls have a record.
     count: u64,
     /// What those records count as.
     bytes: u64,
+    /// Present if the serials may have gaps. It is stored behind the record.
+    #[wincode(skip)]
+    window: Option<Window>,
 }
+
+impl Usage {
+    /// The window of a session whose serials may have gaps, or that has had no call.
+    fn window(&mut self) -> Outcome<&mut Window> {
+        match self.window.is_none() && self.last_serial > 0 {
+            true => Err(MIXED_CALLS),
+            false => Ok(self.window.get_or_insert_default()),
+        }
+    }
+}
+
+/// What has become of a serial that may have gaps.
+#[derive(Debug)]
+pub enum SerialStatus {
+    /// The call may be executed.
+    Unused,
+    /// The call must wait for an earlier one.
+    Early,
+    /// The call was executed, and has this record.
+    Kept(Kept),
+    /// The record of the call is dropped, or its client has given it up.
+    Dropped,
+}
+
+pub const MIXED_CALLS: CommandError = CommandError::refused(
+    "ERR a session takes either SESSION.ONCE, or SESSION.CALL and LOCK.COMMIT: open another one",
+);
 
 /// The record of an executed call.
 #[derive(Debug)]
 pub struct Kept {
-    /// A hash of all that a repeat has in common with it.
+    /// A hash of all that a repeat has in common with it. If serials may have gaps, the upper half
+    /// is the serial.
     pub fingerprint: u128,
     /// Empty if it was too long.
     pub reply: Vec<u8>,
@@ -46,6 +82,11 @@ impl Kept {
     fn decode(record: &[u8]) -> Option<Self> {
         let (fingerprint, reply) = record.get(size_of::<u64>()..)?.split_first_chunk()?;
         Some(Self { fingerprint: u128::from_le_bytes(*fingerprint), reply: reply.to_vec() })
+    }
+
+    /// The serial in a record of a session whose serials may have gaps.
+    fn serial(record: &[u8]) -> Option<u64> {
+        record.get(2 * size_of::<u64>()..)?.first_chunk().copied().map(u64::from_le_bytes)
     }
 
     fn time_ms(record: &[u8]) -> Option<u64> {
@@ -74,6 +115,45 @@ impl Calls<'_, '_> {
         Ok(self.usage(id)?.map_or(0, |usage| usage.last_serial))
     }
 
+    /// Whether the session has had a call whose serial may have gaps.
+    pub fn allows_gaps(&mut self, id: u64) -> Outcome<bool> {
+        Ok(self.usage(id)?.is_some_and(|usage| usage.window.is_some()))
+    }
+
+    /// Looks up a serial that may have gaps. It changes nothing.
+    pub fn status(&mut self, serial: Serial) -> Outcome<SerialStatus> {
+        let (id, number, after) = (serial.session(), serial.number(), serial.after());
+        let mut usage = self.usage(id)?.unwrap_or_default();
+        let window = usage.window()?;
+        window.raise(serial.lowest());
+        if number < window.lowest() {
+            let is_run = mutant!(CallBelowLowestRuns);
+            return Ok(if is_run { SerialStatus::Unused } else { SerialStatus::Dropped });
+        }
+        if !window.is_executed(number) || mutant!(CallRunsAgain) {
+            let is_next = after < window.lowest() || window.is_executed(after);
+            let fits = number - window.lowest() < CALL_WINDOW;
+            return Ok(if is_next && fits { SerialStatus::Unused } else { SerialStatus::Early });
+        }
+        let (key, scope) = (numbered(KEPT, id), &mut *self.locks.scope);
+        let kept = scope.view::<List<'_>>(scope.key(&key))?.and_then(|records| {
+            Kept::decode(records.iter_from(0).find(|it| Kept::serial(it) == Some(number))?)
+        });
+        Ok(kept.map_or(SerialStatus::Dropped, SerialStatus::Kept))
+    }
+
+    /// Refuses the serials below `lowest` from now on, and drops their replies.
+    pub fn raise_lowest(&mut self, id: u64, lowest: u64) -> Outcome {
+        let mut usage = self.usage(id)?.unwrap_or_default();
+        if lowest > usage.window()?.lowest().max(1) {
+            usage.window()?.raise(lowest);
+            let total = self.kept_bytes()? - self.drop_unawaited(id, &mut usage)?;
+            self.put_usage(id, &usage);
+            self.put_kept_bytes(total);
+        }
+        Ok(())
+    }
+
     /// The record of the call that is so many before the last one, unless it was dropped.
     pub fn kept(&mut self, id: u64, before_last: u64) -> Outcome<Option<Kept>> {
         let records =
@@ -84,10 +164,15 @@ impl Calls<'_, '_> {
         }))
     }
 
-    /// Uses the next serial of a session of `user` for this call.
-    pub fn keep(&mut self, id: u64, user: User, call: &Kept) -> Outcome {
-        let (mut usage, now_ms) =
-            (self.usage(id)?.unwrap_or_default(), self.locks.scope.moment.log_ms());
+    /// Uses a serial of a session of `user` for this call.
+    pub fn keep(&mut self, serial: Serial, user: User, call: &Kept) -> Outcome {
+        let (id, now_ms) = (serial.session(), self.locks.scope.moment.log_ms());
+        let mut usage = self.usage(id)?.unwrap_or_default();
+        if serial.allows_gaps() {
+            let window = usage.window()?;
+            window.raise(serial.lowest());
+            window.insert(serial.number());
+        }
         let record = call.encode(now_ms);
         let charge = Kept::charge(&record);
         self.locks.scope.edit(
@@ -100,13 +185,13 @@ impl Calls<'_, '_> {
         if usage.count == 0 {
             self.locks.records().rank(&[OLDEST], &id.to_be_bytes(), Some(now_ms as f64))?;
         }
-        usage.last_serial += 1;
+        usage.last_serial = usage.last_serial.max(serial.number());
         (usage.count, usage.bytes) = (usage.count + 1, usage.bytes + charge);
         let oldest_ms =
             self.locks.scope.state().lock_holdings.kept(id).map_or(now_ms, |it| it.oldest_ms);
         let kept = KeptReplies { user, oldest_ms, bytes: usage.bytes };
         self.note_kept(id, Some(kept));
-        let mut total = self.kept_bytes()? + charge;
+        let mut total = self.kept_bytes()? + charge - self.drop_unawaited(id, &mut usage)?;
         while usage.count > KEPT_PER_SESSION || usage.bytes > KEPT_BYTES_PER_SESSION {
             total -= self.drop_oldest(id, &mut usage)?;
         }
@@ -123,6 +208,16 @@ impl Calls<'_, '_> {
         }
         self.put_kept_bytes(total);
         Ok(())
+    }
+
+    /// Drops the oldest replies while their serials are below the lowest. Returns their bytes.
+    fn drop_unawaited(&mut self, id: u64, usage: &mut Usage) -> Outcome<u64> {
+        let Some(lowest) = usage.window.as_ref().map(Window::lowest) else { return Ok(0) };
+        let (key, scope) = (numbered(KEPT, id), &mut *self.locks.scope);
+        let count = scope.view::<List<'_>>(scope.key(&key))?.map_or(0, |records| {
+            records.iter_from(0).take_while(|it| Kept::serial(it) < Some(lowest)).count()
+        });
+        (0..count).map(|_| self.drop_oldest(id, usage)).sum()
     }
 
     /// Drops about `most` bytes of the replies of an app that keeps more than its share. The newest
@@ -213,11 +308,17 @@ impl Calls<'_, '_> {
     /// A session without calls is charged no work, as in feature version 1.
     fn usage(&mut self, id: u64) -> Outcome<Option<Usage>> {
         let text = self.locks.scope.string(self.locks.scope.key(&numbered(CALLS, id)))?;
-        Ok(text.and_then(|text| wincode::deserialize_exact(&text.bytes()).ok()))
+        Ok(text.and_then(|text| {
+            let mut bytes = &text.bytes()[..];
+            let usage: Usage = wincode::deserialize_from(&mut bytes).ok()?;
+            Some(Usage { window: Window::decode(bytes), ..usage })
+        }))
     }
 
     fn put_usage(&mut self, id: u64, usage: &Usage) {
-        self.locks.records().put(&numbered(CALLS, id), &encoded(usage));
+        let mut record = encoded(usage);
+        usage.window.iter().for_each(|window| window.encode(&mut record));
+        self.locks.records().put(&numbered(CALLS, id), &record);
     }
 
     fn kept_bytes(&mut self) -> Outcome<u64> {

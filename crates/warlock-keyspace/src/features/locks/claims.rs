@@ -41,6 +41,10 @@ pub struct Claim {
     /// Who made it. It is stored behind the record.
     #[wincode(skip(default_val = User::ANONYMOUS))]
     pub user: User,
+    /// `ttl_ms` limits the hold: nothing extends the grant, which ends as overdue. A claim with
+    /// this mark has one byte behind its user.
+    #[wincode(skip)]
+    pub has_longest_hold: bool,
 }
 
 /// An owner or a name. Most need no allocation, which would be a third of what a lock costs.
@@ -53,6 +57,9 @@ impl Claim {
     #[inline]
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut claim: Self = wincode::deserialize_from(&mut bytes).ok()?;
+        if bytes.len() % size_of::<u64>() == 1 {
+            (claim.has_longest_hold, bytes) = (true, &bytes[..bytes.len() - 1]);
+        }
         claim.user = user_in(bytes)?;
         Some(claim)
     }
@@ -148,7 +155,10 @@ impl Claims<'_, '_> {
 
     /// Stores a claim whose record has the deadline `old_ms`. It must wait if that one does.
     pub(super) fn replace(&mut self, number: u64, old_ms: Option<u64>, claim: &Claim) -> Outcome {
-        let record = encoded_with_user(claim, claim.user);
+        let mut record = encoded_with_user(claim, claim.user);
+        if claim.has_longest_hold {
+            record.push(1);
+        }
         self.locks.records().put(&numbered(CLAIM, number), &record);
         self.locks.deadlines().change(Lease::Claim(number), old_ms, claim.deadline_ms)
     }

@@ -10,7 +10,7 @@ use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
 use super::queues::Place;
-use super::{Claim, Locks, NO_SESSION, WHOLE, Word};
+use super::{Claim, EndReport, Locks, NO_SESSION, WHOLE, Word};
 use crate::features::room::{self, Threshold};
 use crate::keyspace::Keyspace;
 use crate::keyspace::app_usage::Resource;
@@ -54,10 +54,15 @@ impl<'a> Locks<'_, 'a> {
 }
 
 impl Grants<'_, '_> {
-    /// Grants a new claim, or has it wait if it may.
+    /// Grants a new claim, or has it wait if it may. A granted claim gets the time of its grant.
     pub fn acquire(&mut self, claim: &mut Claim, may_wait: bool) -> Outcome<Acquired> {
         if let Some(id) = claim.session {
-            self.locks.rights().own_session(id)?.ok_or(NO_SESSION)?;
+            let session = self.locks.rights().own_session(id)?.ok_or(NO_SESSION)?;
+            if let Some(hold_ms) = claim.ttl_ms.as_mut().filter(|_| claim.has_longest_hold) {
+                // The holder has this time to stop.
+                *hold_ms += session.ttl_ms / 10;
+                *hold_ms /= if mutant!(HoldEndsEarly) { 2 } else { 1 };
+            }
         }
         if let [name] = &claim.names[..]
             && let Some(name) = self.locks.queues().free(name)?
@@ -84,22 +89,24 @@ impl Grants<'_, '_> {
         self.grant(token, claim, Some(waited_ms)).map(|()| token)
     }
 
-    /// Has a grant last for at least so long from now.
+    /// Has a grant last for at least so long from now, but not beyond its longest hold.
     pub fn extend(&mut self, token: u64, claim: &mut Claim, ms: u64) -> Outcome {
         let old_ms = claim.deadline_ms;
-        claim.deadline_ms = old_ms.map(|old| old.max(self.locks.scope.moment.log_ms() + ms));
+        if !claim.has_longest_hold {
+            claim.deadline_ms = old_ms.map(|old| old.max(self.locks.scope.moment.log_ms() + ms));
+        }
         self.locks.claims().replace(token, old_ms, claim)
     }
 
     /// Ends a grant for its holder.
-    pub fn release(&mut self, token: u64, claim: &Claim) -> Outcome {
+    pub fn release(&mut self, token: u64, claim: &Claim, end: EndReport<'_>) -> Outcome {
         self.locks.endings().note(&claim.names[0], &claim.owner)?;
-        self.end(token, claim, HoldEnd::Released)
+        self.end(token, claim, end)
     }
 
     /// Takes its names from a holder.
     pub fn force(&mut self, token: u64, claim: &Claim) -> Outcome {
-        self.end(token, claim, HoldEnd::Forced)?;
+        self.end(token, claim, HoldEnd::Forced.into())?;
         self.locks.endings().note(&claim.names[0], &claim.owner)
     }
 
@@ -113,9 +120,10 @@ impl Grants<'_, '_> {
                 self.locks.sessions().note_expiry(id);
                 HoldEnd::SessionExpired
             }
+            None if claim.has_longest_hold && claim.missing.is_none() => HoldEnd::Overdue,
             None => HoldEnd::Expired,
         };
-        self.end(number, claim, end)
+        self.end(number, claim, end.into())
     }
 
     /// Ends a claim whose client waits no more. Thousands may go at once, so those for which the
@@ -129,7 +137,7 @@ impl Grants<'_, '_> {
     }
 
     /// Ends a claim and admits the next. If it was granted, its hold has this `end`.
-    pub(super) fn end(&mut self, number: u64, claim: &Claim, end: HoldEnd) -> Outcome {
+    pub(super) fn end(&mut self, number: u64, claim: &Claim, end: EndReport<'_>) -> Outcome {
         let mut freed = BTreeSet::new();
         self.leave(number, claim, end, &mut freed)?;
         if freed.is_empty() { Ok(()) } else { self.locks.admission(freed).run() }
@@ -140,7 +148,7 @@ impl Grants<'_, '_> {
         &mut self,
         number: u64,
         claim: &Claim,
-        end: HoldEnd,
+        end: EndReport<'_>,
         freed: &mut BTreeSet<Word>,
     ) -> Outcome {
         let is_forced = self.locks.sweeps().is_forced(number, claim)?;
@@ -156,7 +164,11 @@ impl Grants<'_, '_> {
                 freed.insert(name.clone());
             }
         }
-        self.locks.notices().ended(number, claim, if is_forced { HoldEnd::Forced } else { end });
+        match is_waiting {
+            true => self.locks.notices().withdrawn(claim, end.cause, ran_out_ms.is_some()),
+            false if is_forced => self.locks.notices().ended(number, claim, HoldEnd::Forced.into()),
+            false => self.locks.notices().ended(number, claim, end),
+        }
         Ok(())
     }
 
@@ -203,7 +215,7 @@ impl Grants<'_, '_> {
         may_wait: bool,
     ) -> Outcome<Acquired> {
         self.locks.rights().require_own_claim(&old)?;
-        let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
+        let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some(), it.has_longest_hold);
         if old.names != new.names || terms(&old) != terms(new) {
             return Err(OTHER_TERMS);
         }
@@ -215,6 +227,7 @@ impl Grants<'_, '_> {
         if old.missing.is_none() {
             old.channel = new.channel.take();
             self.extend(number, &mut old, new.ttl_ms.unwrap_or(0))?;
+            new.since_ms = old.since_ms;
             return Ok(Acquired::Token(number));
         }
         self.locks.notices().call(old.client.filter(|client| Some(*client) != new.client));

@@ -1,11 +1,30 @@
-//! Tells blocked clients, subscribers, watchers and the history what has become of a claim.
+//! Tells blocked clients, streams, subscribers, watchers and the history what has become of a claim.
+
+use warlock_resp::mutant;
 
 use super::{Claim, Locks};
 use crate::keyspace::clients::Client;
 use crate::keyspace::events::live::Subject;
+use crate::keyspace::events::streams::SessionChange;
 use crate::keyspace::locks::changes::{EndedHold, Forcing, HoldEnd, LockChange, push_word};
 use crate::keyspace::state::State;
 use crate::keyspace::visibility::{LOCK_CHANNEL, Named};
+
+/// How a hold ends.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EndReport<'r> {
+    pub cause: HoldEnd,
+    /// The text that the holder has given with its release.
+    pub reason: &'r [u8],
+    /// A command that names the session of the hold reports the end in its reply.
+    pub is_replied: bool,
+}
+
+impl From<HoldEnd> for EndReport<'_> {
+    fn from(cause: HoldEnd) -> Self {
+        Self { cause, ..Self::default() }
+    }
+}
 
 pub(super) struct Notices<'s> {
     state: &'s mut State,
@@ -33,19 +52,48 @@ impl Notices<'_> {
             user: claim.user,
             waited_ms,
         });
+        if let Some(session) = self.streamed(claim, waited_ms.is_none()) {
+            let change = SessionChange::of(session, "granted", &claim.owner, "");
+            let change = SessionChange { token, time_ms: claim.since_ms, ..change };
+            self.state.events.stream(&change, waited_ms.is_none());
+        }
         self.announce(claim, "granted", Some(token));
     }
 
     pub(super) fn forcing(&mut self, name: &[u8], reason: &[u8]) {
         let forcing = Forcing { name: name.into(), by: self.state.user, reason: reason.into() };
+        self.state.events.streams.note_forcing(&forcing);
         self.state.lock_tally.changes.push(LockChange::Forcing(Box::new(forcing)));
     }
 
-    pub(super) fn ended(&mut self, number: u64, claim: &Claim, end: HoldEnd) {
+    /// Reports the end of a claim that was not granted.
+    pub(super) fn withdrawn(&mut self, claim: &Claim, end: HoldEnd, has_timed_out: bool) {
         self.call(claim.client);
-        if claim.missing.is_some() {
-            return self.announce(claim, "withdrawn", None);
+        if let Some(session) = self.streamed(claim, false) {
+            let cause = match end {
+                _ if has_timed_out => "timeout",
+                HoldEnd::SessionExpired | HoldEnd::SessionClosed => end.name(),
+                _ => "cancelled",
+            };
+            let change = SessionChange::of(session, "withdrawn", &claim.owner, cause);
+            self.state.events.stream(&change, false);
         }
+        self.announce(claim, "withdrawn", None);
+    }
+
+    pub(super) fn session_over(&mut self, session: u64, end: HoldEnd) {
+        if self.state.events.streams.wants(session, false) {
+            let change = SessionChange::of(session, SessionChange::OVER, b"", end.name());
+            self.state.events.stream(&change, false);
+        }
+    }
+
+    pub(super) fn ended(&mut self, number: u64, claim: &Claim, report: EndReport<'_>) {
+        self.call(claim.client);
+        if let Some(session) = self.streamed(claim, report.is_replied) {
+            self.stream_end(session, (number, claim), report);
+        }
+        let end = report.cause;
         let tally = &mut self.state.lock_tally;
         let first = tally.words.len();
         push_word(&mut tally.words, &claim.owner);
@@ -59,8 +107,31 @@ impl Notices<'_> {
             end,
             renewed_ms: expiry.map(|(_, ms)| ms),
             words: first..tally.words.len(),
+            reason: report.reason.into(),
         }));
         self.announce(claim, end.event(), Some(number));
+    }
+
+    /// The session of a claim, if a stream on this node wants such a change of it.
+    #[inline]
+    fn streamed(&self, claim: &Claim, is_replied: bool) -> Option<u64> {
+        claim.session.filter(|id| self.state.events.streams.wants(*id, is_replied))
+    }
+
+    fn stream_end(&mut self, session: u64, (token, claim): (u64, &Claim), report: EndReport<'_>) {
+        let change = SessionChange::of(session, "ended", &claim.owner, report.cause.name());
+        let mut change = SessionChange { token, reason: report.reason.into(), ..change };
+        if report.cause == HoldEnd::Forced {
+            if mutant!(StreamSkipsEnd) {
+                return;
+            }
+            let is_named = |name: &[u8]| claim.names.iter().any(|it| **it == *name);
+            if let Some(forcing) = self.state.events.streams.last_forcing(is_named) {
+                change.by = self.state.access.users.shown_name(forcing.by).to_owned();
+                change.reason.clone_from(&forcing.reason);
+            }
+        }
+        self.state.events.stream(&change, report.is_replied);
     }
 
     /// Tells the owner of a claim, and of a grant also those who subscribe to its names.

@@ -180,11 +180,12 @@ impl Sweeps<'_, '_> {
                 self.locks.add_work(key_work);
             } else if let Some(&number) = self.locks.sessions().claims_of(id, 1)?.first() {
                 match self.locks.claims().get(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
-                    Some(claim) => self.locks.grants().end(number, &claim, end)?,
+                    Some(claim) => self.locks.grants().end(number, &claim, end.into())?,
                     None => self.locks.sessions().list_claim(id, number, false)?,
                 }
             } else {
                 self.locks.sessions().remove(id, &session)?;
+                self.locks.notices().session_over(id, end);
                 return self.finish(id).map(|()| true);
             }
             self.locks.scope.budget.charge(1);

@@ -40,6 +40,8 @@ pub enum HoldEnd {
     SessionClosed,
     /// Somebody took it from its holder.
     Forced,
+    /// It outlasted the longest hold of its request.
+    Overdue,
 }
 
 /// A grant of native locks that has ended.
@@ -57,6 +59,8 @@ pub struct EndedHold {
     pub renewed_ms: Option<u64>,
     /// Where the [words](push_word) of the batch have its owner, and then its names.
     pub words: Range<usize>,
+    /// The text that its holder has given with the release, if any.
+    pub reason: Box<[u8]>,
 }
 
 /// A call of `LOCK.FORCE`.
@@ -79,7 +83,7 @@ pub enum EtcdMove {
     Left {
         /// Where it stood.
         place: EtcdPlace,
-        /// Why. It is never `Expired` or `Forced`.
+        /// Why. It is never `Expired`, `Forced` or `Overdue`.
         end: HoldEnd,
         /// The user of the step.
         by: User,
@@ -116,8 +120,14 @@ pub struct EtcdContender {
 
 impl HoldEnd {
     /// All of them. A record on disk has the place in this list.
-    pub const ALL: [Self; 5] =
-        [Self::Released, Self::Expired, Self::SessionExpired, Self::SessionClosed, Self::Forced];
+    pub const ALL: [Self; 6] = [
+        Self::Released,
+        Self::Expired,
+        Self::SessionExpired,
+        Self::SessionClosed,
+        Self::Forced,
+        Self::Overdue,
+    ];
 
     /// Its name in the history and the metrics.
     #[must_use]
@@ -128,6 +138,7 @@ impl HoldEnd {
             Self::SessionExpired => "session-expired",
             Self::SessionClosed => "session-closed",
             Self::Forced => "forced",
+            Self::Overdue => "overdue",
         }
     }
 
@@ -135,7 +146,7 @@ impl HoldEnd {
     pub(crate) const fn event(self) -> &'static str {
         match self {
             Self::Released | Self::SessionClosed => "released",
-            Self::Expired | Self::SessionExpired => "expired",
+            Self::Expired | Self::SessionExpired | Self::Overdue => "expired",
             Self::Forced => "forced",
         }
     }

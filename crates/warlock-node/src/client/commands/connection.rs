@@ -143,7 +143,7 @@ fn greet(call: &mut Call<'_>, library: Option<String>) -> Outcome {
     let (protocol, is_gateway) =
         (call.connection.protocol, call.connection.login.origin().is_gateway);
     call.reply.set_protocol(protocol);
-    call.reply.map(if library.is_some() { 12 } else { 7 } + usize::from(is_gateway));
+    call.reply.map(if library.is_some() { 13 } else { 7 } + usize::from(is_gateway));
     if is_gateway {
         call.reply.bulk(b"stamp");
         call.reply.bulk(call.connection.login.stamp().as_bytes());
@@ -165,7 +165,7 @@ fn greet(call: &mut Call<'_>, library: Option<String>) -> Outcome {
     module_list(call)
 }
 
-/// Five more fields of `HELLO`. A client needs them to keep to one cluster and to find its other
+/// Six more fields of `HELLO`. A client needs them to keep to one cluster and to find its other
 /// nodes, and its user may lack the right to `WARLOCK`.
 fn identify(call: &mut Call<'_>) {
     let (shared, reply) = (&call.node.shared, &mut call.reply);
@@ -176,6 +176,8 @@ fn identify(call: &mut Call<'_>) {
         Some(cluster) => reply.bulk(cluster.to_string().as_bytes()),
         None => reply.null(),
     }
+    reply.bulk(b"feature_version");
+    reply.integer(shared.served_version().into());
     reply.bulk(b"user");
     reply.bulk(call.connection.login.name().as_bytes());
     let status = call.node.status();

@@ -21,6 +21,7 @@ mod monitor;
 mod passes;
 mod replication;
 mod row;
+mod sections;
 mod server;
 mod table;
 mod tracking;
@@ -38,6 +39,7 @@ pub(super) use discovery::master;
 pub(super) use maintenance::maintenance_notice;
 pub(super) use migrate::Migrate;
 pub(super) use row::{Kind, Needs};
+pub(super) use sections::Commit;
 pub use table::command_table;
 pub(super) use table::{Command, Route, Sensitivity, find, is_connection_command, look_up};
 pub(super) use transactions::is_exec_once;
@@ -64,4 +66,5 @@ const ROWS: &[&[row::Row]] = &[
     warlock::COMMANDS,
     memory::COMMANDS,
     lock_history::COMMANDS,
+    sections::COMMANDS,
 ];

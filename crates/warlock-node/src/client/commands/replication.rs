@@ -31,7 +31,7 @@ fn sync(call: &mut Call<'_>) -> Outcome {
     if wanted.is_replica {
         return Err(NO_REPLICAS.into());
     }
-    let observes = connection.is_monitor || connection.watch.is_some();
+    let observes = connection.is_monitor || connection.is_watching();
     if connection.is_subscribed() || observes || connection.tracking.is_some() {
         return Err("ERR messages would damage the file: send SYNC on a new connection".into());
     }

@@ -75,6 +75,8 @@ pub(crate) enum Needs {
     Target,
     /// The queued commands: the function returns [`Next::Execute`](super::Next::Execute).
     Transaction,
+    /// The log: the function returns [`Next::Execute`](super::Next::Execute) for its own arguments.
+    Commit,
 }
 
 impl Needs {

@@ -1,11 +1,13 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Feature, Property, Wrapper, parse_serial};
+use warlock_store::{CommandSpec, Feature, Property, parse_serial};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::row::{Kind, Needs, Row, command};
 
+const NO_SELECT: &str = "EXECABORT Transaction discarded because of: a transaction under \
+                         SESSION.CALL must end in the database in which it began";
 const TRANSACTION: &str = "noscript loading stale fast allow_busy";
 const EXECUTION: &str = "noscript loading stale skip_slowlog";
 
@@ -28,15 +30,15 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("2.2.0", "O(1)", "Forget what WATCH said"),
 ];
 
-/// Stands in for the row of `EXEC` where that is the command of `SESSION.ONCE`.
+/// Stands in for the row of `EXEC` where that is the command of `SESSION.ONCE` or `SESSION.CALL`.
 pub(super) static EXEC_ONCE: Row = command("exec", 4, exec_once, EXECUTION, "transactions")
     .kind(Kind::OnData)
     .needs(Needs::Transaction);
 
-/// Whether a request is `SESSION.ONCE session serial EXEC`.
+/// Whether a request is `SESSION.ONCE` or `SESSION.CALL` for `EXEC`.
 #[inline]
 pub(crate) fn is_exec_once(spec: &CommandSpec, request: Request<'_>) -> bool {
-    spec.wrapper == Some(Wrapper::Once)
+    spec.is_exactly_once()
         && spec.wrapped(&request).is_some_and(|inner| inner.len() == 1)
         && spec
             .innermost(&request)
@@ -63,8 +65,11 @@ fn exec(call: &mut Call<'_>) -> Outcome {
 
 fn exec_once(call: &mut Call<'_>) -> Outcome {
     let state = &mut call.connection.transaction;
+    let selects = state.database().is_some_and(|it| it != call.connection.database);
     let serial = match parse_serial(call.request) {
         Ok(_) if state.has_agenda() => Err(CommandSpec::NOT_ALL_ONCE.into()),
+        // The reply would not tell the connection whether the database has changed.
+        Ok(serial) if serial.allows_gaps() && selects => Err(NO_SELECT.into()),
         serial => serial,
     };
     let serial = serial.inspect_err(|_| state.discard())?;

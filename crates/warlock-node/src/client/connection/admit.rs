@@ -5,7 +5,7 @@
 //! may do what therefore belongs here.
 
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, Flag, Group, Property, Wrapper, authorize_etcd, key_slot};
+use warlock_store::{Class, CommandSpec, Flag, Group, Property, authorize_etcd, key_slot};
 
 use crate::access::opening::{Closure, Until};
 use crate::client::commands::{Command, Kind, NodeView, is_connection_command, master};
@@ -77,8 +77,7 @@ pub(super) fn admit(
     if spec.wrapper.is_some()
         && let Some(inner) = spec.all_wrapped(&request).last()
     {
-        let is_once = spec.wrapper == Some(Wrapper::Once);
-        if is_once && command.is_on_data() && is_connection_command(inner) {
+        if spec.is_exactly_once() && command.is_on_data() && is_connection_command(inner) {
             return Err(CommandSpec::NOT_ONCE.to_owned().into());
         }
         if first_secret(inner) < inner.len() {

@@ -238,6 +238,9 @@ impl<C: Connections> Courier<'_, C> {
                     self.push(*id, |it, turn| it.on_live(change, turn));
                 }
             }
+            Event::Streamed { to, change } => self.answer(to.connection, |it, turn| {
+                it.with_pushes(|it| it.on_streamed(*to, change, turn));
+            }),
             Event::Logged(_) | Event::Audited(..) => {}
             Event::Denied(refusal) => self.denied(refusal),
             Event::PatternsUntried => {

@@ -456,7 +456,7 @@ impl Connection {
         }
         let is_idle = turn.front.tuning.idle_max().is_some_and(|limit| idle > limit);
         let state = &pipeline.state;
-        let gets_pushes = state.is_subscribed() || state.is_monitor || state.watch.is_some();
+        let gets_pushes = state.is_subscribed() || state.is_monitor || state.is_watching();
         if is_idle && pipeline.is_quiet() && !gets_pushes {
             return Some("it is idle");
         }

@@ -8,7 +8,7 @@ use std::mem;
 
 use warlock_paxos::mutant;
 use warlock_resp::{Protocol, ReplyWriter, growth};
-use warlock_store::LiveChange;
+use warlock_store::{CommandSpec, LiveChange, SessionChange, Stream};
 
 use super::closing::{Closing, Fault};
 use super::queues::output::Output;
@@ -50,11 +50,14 @@ impl Pushes<'_> {
     #[cold]
     pub(super) fn enforce_login(&mut self, turn: &mut Turn) {
         let state = &mut self.state;
-        let listens = state.is_subscribed() || state.tracking.is_some() || state.watch.is_some();
+        let listens = state.is_subscribed() || state.tracking.is_some() || state.is_watching();
         let has_lost = match state.login.bar() {
             _ if state.login.awaits_act() && state.login.is_anonymous() => false,
             _ if state.is_monitor && !state.login.may_monitor() => true,
             _ if state.watch.as_ref().is_some_and(|it| !it.suits(state.login.account())) => true,
+            None if state.stream_user.is_some() => {
+                !CommandSpec::may_watch_sessions(state.login.access(), state.login.user())
+            }
             None => false,
             // The state machine ends the wait, with a reply.
             Some(Bar::NoLogin | Bar::Ended) => listens,
@@ -86,7 +89,7 @@ impl Pushes<'_> {
 
     /// Ends subscriptions, tracking, monitoring and watching.
     pub(super) fn unsubscribe_all(&mut self, turn: &mut Turn) {
-        self.state.subscriptions = [0; 3];
+        (self.state.subscriptions, self.state.stream_user) = ([0; 3], None);
         self.state.track(None, &mut turn.tracked);
         if mem::take(&mut self.state.is_monitor) {
             turn.subscribers.set_monitor(self.state.id, false, &turn.shared);
@@ -153,6 +156,18 @@ impl Pushes<'_> {
             && self.has_room(Watch::length(change), SUBSCRIBER_OUTPUT_MAX, turn)
         {
             Watch::write(change, &mut self.reply());
+        }
+    }
+
+    /// Takes a change of a session, unless the connection has been reset since it asked for that.
+    pub(super) fn on_streamed(&mut self, stream: Stream, change: &SessionChange, turn: &mut Turn) {
+        if self.state.stream_user.is_none() || !self.follow_users(turn) {
+            return;
+        }
+        if stream.user != self.state.login.user() || self.state.protocol != Protocol::Resp3 {
+            self.dismiss("its user or protocol has changed since SESSION.WATCH", turn);
+        } else if self.has_room(change.length(), SUBSCRIBER_OUTPUT_MAX, turn) {
+            change.write(&mut self.reply());
         }
     }
 
@@ -230,7 +245,8 @@ impl Pushes<'_> {
     }
 
     pub(super) fn dismiss_if_subscribed(&mut self, reason: &str, turn: &mut Turn) {
-        if self.state.is_subscribed() || self.state.tracking.is_some() {
+        let state = &self.state;
+        if state.is_subscribed() || state.tracking.is_some() || state.stream_user.is_some() {
             self.dismiss(reason, turn);
         }
     }

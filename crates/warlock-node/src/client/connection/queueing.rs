@@ -2,8 +2,9 @@
 
 use warlock_resp::{Protocol, Request};
 use warlock_store::access::{Account, Act};
-use warlock_store::{Class, CommandSpec, ConnectionCommand, Group, Stop, Wrapper};
+use warlock_store::{Class, CommandSpec, ConnectionCommand, Group, Property, Stop};
 
+use super::recording::keys_read;
 use crate::client::commands::{Command, Kind, Next};
 use crate::client::state::ConnectionState;
 use crate::client::state::agenda::Share;
@@ -42,19 +43,19 @@ fn queue_for_log(
     turn: &mut Turn,
 ) -> Result<(), &'static str> {
     let store = &turn.shared.store;
-    if spec.group == Group::Etcd {
+    if spec.group == Group::Etcd || spec.has(Property::OpensStream) {
         return Err("ERR Command not allowed inside a transaction");
     }
-    if spec.wrapper == Some(Wrapper::Once) {
+    if spec.is_exactly_once() {
         return Err(CommandSpec::ONCE_QUEUED);
     }
     let has_one_level = state.level_for(spec) == state.reads;
     let transaction = &mut state.transaction;
     transaction.note_demand(Demand::of(spec, request));
     transaction.note_suitability(|| has_one_level && turn.compounds.admits(spec, request));
-    if spec.class == Class::Read || spec.group == Group::Scripting {
-        transaction
-            .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());
+    let (inner, words) = spec.innermost(&request).unwrap_or((spec, request));
+    if inner.class == Class::Read || inner.group == Group::Scripting {
+        transaction.note_read(|| keys_read(inner, words).iter().map(|it| store.hash(it)).collect());
     }
     transaction.queue(spec, request, turn.front.limits.request.request_length)
 }

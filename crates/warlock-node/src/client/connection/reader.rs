@@ -182,9 +182,12 @@ impl LocalReader<'_> {
             Needs::FreshState => awaits_answer(),
             Needs::FreshStateIfReady => awaits_answer() && !is_unready(),
             Needs::Quorum => !turn.conditions.is_loading() && lacks(ReadLevel::Linearizable),
-            Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Target | Needs::Transaction => {
-                false
-            }
+            Needs::Nothing
+            | Needs::Host
+            | Needs::Replicas
+            | Needs::Target
+            | Needs::Transaction
+            | Needs::Commit => false,
         }
     }
 

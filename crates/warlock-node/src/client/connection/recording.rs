@@ -69,9 +69,10 @@ pub(super) fn track_reads(
 ) {
     let Some(tracking) = &mut state.tracking else { return };
     // All declared keys of a script count. The store reports the others that it reads.
-    let reads = spec.class_of(&request) == Class::Read || spec.group == Group::Scripting;
+    let (inner, words) = spec.innermost(&request).unwrap_or((spec, request));
+    let reads = inner.class_of(&words) == Class::Read || inner.group == Group::Scripting;
     if tracking.tracks_next() && reads {
-        let keys = spec.keys_named(&request).into_iter();
+        let keys = keys_read(inner, words).into_iter();
         tracking.queued.extend(keys.map(|key| turn.shared.store.hash(key)));
     }
     if state.transaction.is_open() {
@@ -84,6 +85,11 @@ pub(super) fn track_reads(
         Some(number) => tracking.in_log.push_back((number, mem::take(&mut tracking.queued))),
     }
     tracking.is_exception &= spec.has(Property::KeepsCaching);
+}
+
+/// The keys of a read or a script. A wrapped one may be malformed, and then has none.
+pub(super) fn keys_read<'r>(spec: &CommandSpec, request: Request<'r>) -> Vec<&'r [u8]> {
+    if spec.accepts_length(request.len()) { spec.keys_named(&request) } else { Vec::new() }
 }
 
 /// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.

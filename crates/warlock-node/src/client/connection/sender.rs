@@ -47,6 +47,11 @@ impl Sender<'_> {
         let mut head = self.head(Kind::Command(self.state.database));
         if spec.concerns_locks() || spec.is_flush() || turn.batcher.opens_chunk_behind_backlog() {
             head.arrival = Some(self.arrival(turn));
+            if spec.has(Property::OpensStream) {
+                // From here on, the connection is closed if it would miss a change.
+                self.state.stream_user = Some(self.state.login.user());
+                turn.subscribers.bind(self.state.id, &turn.shared);
+            }
         }
         match bond {
             Some(Bond::Waits) => self.bind(Pending::Block, turn),

@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use warlock_resp::{Protocol, Request};
+use warlock_store::entry::User;
 use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{CommandSpec, Reader};
 
@@ -44,6 +45,8 @@ pub(crate) struct ConnectionState {
     pub(super) tracking: Option<Box<Tracking>>,
     pub(super) is_monitor: bool,
     pub(super) watch: Option<Box<watch::Watch>>,
+    /// The user who has sent `SESSION.WATCH`.
+    pub(super) stream_user: Option<User>,
     /// The switches `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`.
     pub(super) marks: Marks,
     /// The connection is over the connection limit, and may run only connection commands.
@@ -80,6 +83,7 @@ impl ConnectionState {
             tracking: None,
             is_monitor: false,
             watch: None,
+            stream_user: None,
             marks: Marks::default(),
             is_spare: false,
             wants_close_reason: false,
@@ -90,6 +94,11 @@ impl ConnectionState {
     /// How stale a read with this command may be. A guard ignores `READONLY`.
     pub(super) fn level_for(&self, spec: &CommandSpec) -> ReadLevel {
         if spec.is_guard() { ReadLevel::Linearizable } else { self.reads }
+    }
+
+    /// Whether the connection gets changes by `WARLOCK WATCH` or `SESSION.WATCH`.
+    pub(super) const fn is_watching(&self) -> bool {
+        self.watch.is_some() || self.stream_user.is_some()
     }
 
     /// Whether the client is one of Warlock's libraries.

@@ -4,9 +4,9 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Instant, Slot};
+use warlock_paxos::Instant;
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, FEATURE_VERSION, Wrapper};
+use warlock_store::{Class, CommandSpec, FEATURE_VERSION};
 
 use crate::access::opening::Closure;
 use crate::api::shared::Shared;
@@ -116,11 +116,9 @@ impl Conditions {
         if self.feature_version >= FEATURE_VERSION {
             return Ok(());
         }
-        let needed = spec.feature_version_of(request);
         let is_on_data = !matches!(spec.class_of(request), Class::Connection(_));
-        // The first batch of a new cluster puts the newest version into force.
-        let is_new = shared.store.next_slot() == Slot::FIRST.position();
-        if needed <= self.feature_version || !is_on_data || is_new {
+        let needed = spec.feature_version_of(request);
+        if needed <= shared.served_version() || !is_on_data {
             return Ok(());
         }
         Err(format!(
@@ -139,7 +137,7 @@ impl Conditions {
         shared: &Shared,
     ) -> Result<(), String> {
         // A repeated call must get its reply, so the state machine refuses those that are new.
-        if !self.lacks_room || spec.wrapper == Some(Wrapper::Once) {
+        if !self.lacks_room || spec.is_exactly_once() {
             return Ok(());
         }
         let (spec, request) = spec.innermost(request).unwrap_or((spec, *request));

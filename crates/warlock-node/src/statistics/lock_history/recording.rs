@@ -162,23 +162,26 @@ impl Recording {
         self.turn_to(hold.user, batch.applier.access());
         let notes = std::mem::take(&mut self.last_user.notes);
         let record = Record { head, notes: &notes, words };
-        match hold.end == HoldEnd::Forced {
-            true => self.end_forced(record, batch),
+        match hold.end == HoldEnd::Forced || !hold.reason.is_empty() {
+            true => self.end_with_reason(record, hold, batch),
             false => self.end(&record, hold.end, batch),
         }
         self.last_user.notes = notes;
     }
 
     #[cold]
-    fn end_forced(&mut self, record: Record<'_>, batch: &Batch<'_>) {
-        let (mut notes, mut bytes) = (Notes::decode(record.notes), Vec::new());
-        let is_its = |it: &&Forcing| record.names().any(|name| name == it.name);
+    fn end_with_reason(&mut self, record: Record<'_>, hold: &EndedHold, batch: &Batch<'_>) {
+        let mut notes = Notes { reason: &hold.reason, ..Notes::decode(record.notes) };
+        let mut bytes = Vec::new();
+        let is_its = |it: &&Forcing| {
+            hold.end == HoldEnd::Forced && record.names().any(|name| name == it.name)
+        };
         if let Some(Forcing { by, reason, .. }) = self.forcings.iter().find(is_its) {
             notes.by = batch.applier.access().users.shown_name(*by).as_bytes();
             notes.reason = reason;
         }
         notes.encode(&mut bytes);
-        self.end(&Record { notes: &bytes, ..record }, HoldEnd::Forced, batch);
+        self.end(&Record { notes: &bytes, ..record }, hold.end, batch);
     }
 
     /// The user of the hold must be the last one.

@@ -46,11 +46,12 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     out.seconds("locks_longest_wait_seconds", help, longest.as_secs_f64())?;
     out.gauge("sessions", "Open sessions", counts.sessions)?;
     let meters = activity.locks.meters();
-    let expired = meters.ended(HoldEnd::Expired) + meters.ended(HoldEnd::SessionExpired);
+    let by_time = [HoldEnd::Expired, HoldEnd::SessionExpired, HoldEnd::Overdue];
+    let expired: u64 = by_time.into_iter().map(|end| meters.ended(end)).sum();
     let forced = meters.ended(HoldEnd::Forced);
     out.counters(&[
         ("locks_granted", "Requests that got their locks", &meters.granted().into()),
-        ("locks_expired", "Holders whose TTL or session ran out", &expired.into()),
+        ("locks_expired", "Holders whose TTL, session or longest hold ran out", &expired.into()),
         ("locks_forced", "Holders that lost their locks to LOCK.FORCE", &forced.into()),
     ])?;
     let help = "Time until the grant, of requests that had to wait";

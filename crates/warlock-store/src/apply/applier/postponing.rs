@@ -231,7 +231,8 @@ impl Applier {
         let (id, mut address) = (self.next_id(), mem::take(&mut self.address));
         self.batch.as_mut().expect(IN_BATCH).commands = id.step;
         address.truncate(AUDIT_TEXT_LENGTH);
-        let envelope = self.contents(head, request).envelope(address);
+        let envelope =
+            self.contents(head, request).envelope(address, self.keyspace.shared.version());
         let mut scope = self.keyspace.scope(CLIENTS);
         let client = clients::enter(&mut scope, caller);
         postponed::push(&mut scope, (client, id), envelope, (head, request));

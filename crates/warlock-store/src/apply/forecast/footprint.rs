@@ -119,8 +119,8 @@ impl<'a> Footprint<'a> {
         };
         let mut words = &words[..];
         let mut spec = self.reader.lookup(words.first()?)?;
-        while spec.wrapper.is_some() {
-            words = words.get(Wrapper::LENGTH..)?;
+        while let Some(wrapper) = spec.wrapper {
+            words = words.get(wrapper.length()..)?;
             spec = self.reader.lookup(words.first()?)?;
         }
         match words.get(1) {
@@ -143,7 +143,14 @@ impl<'a> Footprint<'a> {
                 (_, Some(Stop::Once(_))) => self.grow(KEPT_REPLY_LENGTH as u64 + ITEM_GROWTH),
                 (
                     _,
-                    Some(Stop::Look | Stop::Count | Stop::Speak(_) | Stop::Track | Stop::Refuse(_)),
+                    Some(
+                        Stop::Look
+                        | Stop::Count
+                        | Stop::Speak(_)
+                        | Stop::Track
+                        | Stop::Refuse(_)
+                        | Stop::Commit(_),
+                    ),
                 ) => {
                     self.grow_by_words(request);
                 }
@@ -156,11 +163,11 @@ impl<'a> Footprint<'a> {
         self.grow_by_words(request);
         let mut found = self.reader.lookup(request.name());
         while let Some(wrapper) = found.and_then(|it| it.wrapper) {
-            request = Wrapper::inner(request);
+            request = wrapper.inner(request);
             if request.is_empty() {
                 return;
             }
-            if wrapper == Wrapper::Once {
+            if wrapper != Wrapper::Guard {
                 self.grow(KEPT_REPLY_LENGTH as u64 + ITEM_GROWTH);
             }
             found = self.reader.lookup(request.name());

@@ -2,6 +2,7 @@
 
 pub(crate) mod listing;
 pub(crate) mod pages;
+pub(crate) mod release;
 pub(crate) mod sessions;
 
 use smallvec::SmallVec;
@@ -45,17 +46,17 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .docs(SINCE, LOGARITHMIC, "Take a lock, and get its fencing token")
         .usage(
             "name owner [PX milliseconds] [SESSION session-id] [SHARED | PERMITS count] [BLOCK \
-             timeout | QUEUE timeout] [NOTIFY channel] [ALSO name [name ...]]",
+             timeout | QUEUE timeout] [HOLD milliseconds] [NOTIFY channel] [ALSO name [name ...]]",
         ),
     write("lock.extend", 4, extend, "fast", "lock")
         .targets(LockTarget::Lock)
         .renews(|_| Renewal::Only)
         .docs(SINCE, LOGARITHMIC, "Keep a lock for at least so long from now")
         .usage("name token milliseconds"),
-    write("lock.release", 3, release, "fast", "lock")
+    write("lock.release", -3, release::release, "fast", "lock")
         .targets(LockTarget::Lock)
         .docs(SINCE, LOGARITHMIC, "Give a lock back")
-        .usage("name token"),
+        .usage("name token [SESSION session-id] [OVERDUE] [REASON text]"),
     write("lock.cancel", 3, cancel, "fast", "lock")
         .targets(LockTarget::Lock)
         .docs(SINCE, LOGARITHMIC, "Stop waiting for a lock, or get the token if it is granted")
@@ -100,7 +101,8 @@ enum Waiting {
 }
 
 fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (mut claim, mut waiting) = parse_claim(step.args(1))?;
+    let has_hold = step.scope.shared.has(Feature::LockProtocol);
+    let (mut claim, mut waiting) = parse_claim(step.args(1), has_hold)?;
     step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
     (claim.since_ms, claim.user) = (step.scope.moment.log_ms(), step.scope.state().user);
     match (waiting, step.caller()) {
@@ -112,6 +114,11 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (session, may_wait) = (claim.session, !matches!(waiting, Waiting::None));
     match (Locks::with(step.scope, |locks| locks.grants().acquire(&mut claim, may_wait))?, waiting)
     {
+        (Acquired::Token(token), _) if claim.has_longest_hold => {
+            step.reply.array(2);
+            step.reply.integer(token.cast_signed());
+            step.reply.integer(claim.since_ms.cast_signed());
+        }
         (Acquired::Token(token), _) => step.reply.integer(token.cast_signed()),
         (Acquired::Waits(number), Waiting::Block(ms)) => {
             return step.block(Wait::for_grant(number, session, ms));
@@ -122,9 +129,9 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
-/// A holder renews its lock by repeating its request.
+/// A holder renews its lock by repeating its request, unless that has a longest hold.
 fn renewal_by_repeat(request: Request<'_>) -> Renewal {
-    match parse_claim(Args::new(request, 1)) {
+    match parse_claim(Args::new(request, 1), false) {
         Ok((_, Waiting::Block(_))) => Renewal::OrWait,
         Ok((_, Waiting::None | Waiting::Queue(_))) => Renewal::Possible,
         Err(_) => Renewal::Never,
@@ -135,10 +142,11 @@ const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds]
                      [SHARED | PERMITS count] [BLOCK milliseconds | QUEUE milliseconds] [NOTIFY \
                      channel] [ALSO name ...]";
 
-fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
+/// `has_hold` tells whether the option `HOLD` exists.
+fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> {
     let (mut names, owner) = (SmallVec::from_buf([args.next()?]), args.next()?);
     let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);
-    let mut waiting = None;
+    let (mut waiting, mut hold_ms) = (None, None);
     let timeout =
         |args: &mut Args<'_>| parse_milliseconds(args.next()?).map(|it| it.min(LOCK_TTL_MS_MAX));
     while !args.is_empty() {
@@ -158,6 +166,9 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
             () if args.takes("QUEUE") => {
                 waiting.replace(Waiting::Queue(timeout(&mut args)?)).is_some()
             }
+            () if has_hold && args.takes("HOLD") => {
+                hold_ms.replace(parse_ttl(args.next()?)?).is_some()
+            }
             () if args.takes("NOTIFY") => channel.replace(args.next()?).is_some(),
             () if args.takes("ALSO") => {
                 names.extend(args.rest().take(NAMES_PER_CLAIM));
@@ -174,6 +185,10 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
     let refusal = if names[1..].iter().any(is_option) {
         "ERR an option behind ALSO would be the name of a lock: put all options before ALSO"
             .to_owned()
+    } else if hold_ms.is_some()
+        && (session.is_none() || ttl_ms.is_some() || matches!(waiting, Some(Waiting::Block(_))))
+    {
+        "ERR HOLD needs SESSION, and cannot be combined with PX or BLOCK".to_owned()
     } else if ttl_ms.is_none() && session.is_none() {
         "ERR a lock needs a time to live: add PX milliseconds or SESSION id".to_owned()
     } else if !(1..=OWNER_MAX).contains(&owner.len()) || !owner.iter().all(u8::is_ascii_graphic) {
@@ -189,7 +204,7 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
             owner: Word::from_slice(owner),
             names: names.into_iter().map(Word::from_slice).collect(),
             permits: permits.unwrap_or(1),
-            ttl_ms,
+            ttl_ms: ttl_ms.or(hold_ms),
             session,
             channel: channel.map(<[u8]>::to_vec),
             since_ms: 0,
@@ -197,6 +212,7 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
             missing: None,
             client: None,
             user: User::ANONYMOUS,
+            has_longest_hold: hold_ms.is_some(),
         };
         return Ok((claim, waiting.unwrap_or(Waiting::None)));
     };
@@ -209,16 +225,6 @@ fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
         locks.rights().require_own_claim(&claim)?;
         require_all_names(locks, "lock.extend", &claim)?;
         locks.grants().extend(token, &mut claim, ms)
-    })?;
-    step.ok()
-}
-
-fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (token, claim) = held(step)?;
-    Locks::with(step.scope, |locks| {
-        locks.rights().require_own_claim(&claim)?;
-        require_all_names(locks, "lock.release", &claim)?;
-        locks.grants().release(token, &claim)
     })?;
     step.ok()
 }
@@ -334,14 +340,15 @@ pub(super) fn count_after(
 
 fn guard(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     parse_number(step.arg(2))?;
-    let request = Wrapper::inner(step.request);
+    let request = Wrapper::Guard.inner(step.request);
     let spec = host.check(step.scope.shared, &request);
     let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     // A guard around a command that the table lacks is judged when it runs.
     let wraps_known = spec.wrapped(&request).is_some_and(|inner| host.is_built_in(inner.name()));
-    let wraps = wraps_known || spec.wrapper == Some(Wrapper::Once);
-    if !is_on_data || spec.is_subscription() || wraps || spec.group == Group::Etcd {
+    let wraps = wraps_known || spec.is_exactly_once();
+    let listens = spec.is_subscription() || spec.has(Property::OpensStream);
+    if !is_on_data || listens || wraps || spec.group == Group::Etcd {
         return refuse("ERR only a command on data, or a script, can be guarded");
     }
     require_token(step)?;
@@ -359,7 +366,7 @@ pub(crate) fn require_token(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// The name of the lock for which a request would wait.
 pub(crate) fn awaited_name<'r>(spec: &CommandSpec, request: Request<'r>) -> Option<&'r [u8]> {
     let name = request.arg(1).filter(|_| spec.routing.target == Some(LockTarget::Claim))?;
-    let (_, waiting) = parse_claim(Args::new(request, 1)).ok()?;
+    let (_, waiting) = parse_claim(Args::new(request, 1), true).ok()?;
     (!matches!(waiting, Waiting::None)).then_some(name)
 }
 

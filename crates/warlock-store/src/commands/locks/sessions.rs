@@ -4,17 +4,19 @@ use warlock_data::base::limits::OWNER_MAX;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_keyspace::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, Session};
+use warlock_keyspace::keyspace::events::streams::Stream;
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
-use warlock_resp::ReplyWriter;
+use warlock_resp::{Protocol, ReplyWriter};
 
 use super::{
     LOGARITHMIC, SINCE, count_after, describe, lasting, parse_number, parse_ttl, sweeping,
 };
 use crate::commands::spec::{
-    CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, hosted, read, rows, write,
+    CommandSpec, Listed, LockList, LockTarget, Property, Renewal, Wrapper, hosted, read, rows,
+    write,
 };
 use crate::commands::step::Step;
-use crate::commands::{Outcome, refuse, reply_entry_number};
+use crate::commands::{Outcome, SYNTAX, refuse, reply_entry_number};
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
@@ -23,12 +25,19 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .targets(LockTarget::NewSession)
         .docs(SINCE, LOGARITHMIC, "Begin a session with a time to live, and get its id")
         .usage("milliseconds [NAME name]"),
-    write("session.renew", 2, renew, "fast", "lock")
+    write("session.renew", -2, renew, "fast", "lock")
         .targets(LockTarget::Session)
         .renews(|_| Renewal::Only)
         .unhurried()
         .docs(SINCE, LOGARITHMIC, "Have a session last for its whole time to live from now")
-        .usage("session-id"),
+        .usage("session-id [LOWEST serial] [WITHTIME]"),
+    // The log orders it among the changes. No pause may hold it, because renewals follow it.
+    write("session.watch", -2, watch, "noscript no_multi", "lock")
+        .with(Property::OpensStream)
+        .targets(LockTarget::Session)
+        .renews(|_| Renewal::Only)
+        .docs("0.7.0", BELONGINGS, "Get the lock requests of a session, and then each change")
+        .usage("session-id [NOLOOP]"),
     write("session.close", 2, close, "", "lock")
         .targets(LockTarget::EndingSession)
         .sweeps()
@@ -58,9 +67,55 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let id = parse_number(step.arg(1))?;
-    let is_renewed = Locks::with(step.scope, |locks| locks.sessions().renew_own(id))?;
-    if is_renewed { step.ok() } else { refuse(NO_SESSION) }
+    let (id, mut args) = (parse_number(step.arg(1))?, step.args(2));
+    let (mut lowest, mut has_time) = (None, false);
+    while !args.is_empty() {
+        match () {
+            () if args.takes("LOWEST") => lowest = Some(args.next_positive()?),
+            () if args.takes("WITHTIME") => has_time = true,
+            () => return Err(SYNTAX),
+        }
+    }
+    Locks::with(step.scope, |locks| {
+        locks.sessions().renew_own(id)?.ok_or(NO_SESSION)?;
+        lowest.map_or(Ok(()), |lowest| locks.calls().raise_lowest(id, lowest))
+    })?;
+    if has_time { step.reply_integer(step.scope.moment.log_ms().cast_signed()) } else { step.ok() }
+}
+
+/// Replies the requests of a session. The node of the client also begins the stream.
+fn watch(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (id, mut args) = (parse_number(step.arg(1))?, step.args(2));
+    let skips_replied = args.takes("NOLOOP");
+    args.end()?;
+    let state = step.scope.state();
+    if state.undo.is_some() {
+        return refuse("ERR SESSION.WATCH is not allowed in a transaction");
+    }
+    if state.caller.is_none_or(|it| it.protocol != Protocol::Resp3) {
+        return refuse("ERR SESSION.WATCH needs RESP3: send HELLO 3 first");
+    }
+    let (claims, last_token) = Locks::with(step.scope, |locks| -> Outcome<_> {
+        locks.rights().own_session(id)?.ok_or(NO_SESSION)?;
+        let numbers = locks.sessions().claims_of(id, usize::MAX)?;
+        Ok((lasting(locks, numbers)?, locks.last_number()))
+    })?;
+    step.reply.map(3);
+    reply_entry_number("time", step.scope.moment.log_ms(), step.reply);
+    reply_entry_number("last-token", last_token, step.reply);
+    step.reply.bulk(b"requests");
+    step.reply.array(claims.len());
+    for (number, claim) in &claims {
+        step.reply.array(3);
+        step.reply.bulk(&claim.owner);
+        let grant = if claim.missing.is_none() { [*number, claim.since_ms] } else { [0; 2] };
+        grant.into_iter().for_each(|number| step.reply.integer(number.cast_signed()));
+    }
+    let state = step.scope.state_mut();
+    if let Some(connection) = state.author {
+        state.events.open_stream(id, Stream { connection, user: state.user, skips_replied });
+    }
+    Ok(())
 }
 
 /// What is left of a large session goes with the next batches.
@@ -144,5 +199,13 @@ pub(crate) const ONCE: &[CommandSpec] = rows![
     hosted(CommandSpec::ONCE, -4, |step, host| host.run_once(step), "noscript", "lock")
         .wraps(Wrapper::Once)
         .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
-        .usage("session-id serial command [arg [arg ...]]")
+        .usage("session-id serial command [arg [arg ...]]"),
+    hosted(CommandSpec::CALL, -6, |step, host| host.run_once(step), "noscript", "lock")
+        .wraps(Wrapper::Call)
+        .docs(
+            "0.7.0",
+            "That of the command",
+            "Execute a command once, under a serial that may follow a gap"
+        )
+        .usage("session-id serial lowest after command [arg [arg ...]]")
 ];

@@ -6,7 +6,7 @@
 use warlock_data::base::number::parse_double;
 use warlock_resp::{Frames, Protocol, ReplyWriter, Request, decimal};
 
-use super::Call;
+use super::{Call, CallKind};
 use crate::commands::spec::Resp2;
 use crate::commands::table::lookup;
 
@@ -16,16 +16,27 @@ pub(super) fn write(kept: &[u8], call: Call<'_>, reply: &mut ReplyWriter<'_>) {
     if reply.is_for_nobody() {
         return;
     }
-    match (reply.protocol(), call.commands) {
+    match (reply.protocol(), call.kind) {
         (Protocol::Resp3, _) => copy(kept, Nulls::Strings, reply),
-        (Protocol::Resp2, [(_, request)]) if !call.is_transaction => flatten(kept, *request, reply),
-        (Protocol::Resp2, commands) if kept.starts_with(b"*") => {
-            reply.array(commands.len());
-            for (element, (_, request)) in elements(kept).zip(commands) {
-                flatten(element, *request, reply);
-            }
+        (Protocol::Resp2, CallKind::Read | CallKind::Write) => {
+            flatten(kept, call.commands[0].1, reply)
         }
-        (Protocol::Resp2, _) => copy(kept, Nulls::Arrays, reply),
+        (Protocol::Resp2, CallKind::Transaction) => flatten_all(kept, call, reply),
+        (Protocol::Resp2, CallKind::Commit) => {
+            reply.array(elements(kept).count());
+            elements(kept).for_each(|element| flatten_all(element, call, reply));
+        }
+    }
+}
+
+/// Writes in RESP2 an array with the replies of the first commands of a call, or another value.
+fn flatten_all(kept: &[u8], call: Call<'_>, reply: &mut ReplyWriter<'_>) {
+    if !kept.starts_with(b"*") {
+        return copy(kept, Nulls::Arrays, reply);
+    }
+    reply.array(call.commands.len() - usize::from(call.kind == CallKind::Commit));
+    for (element, (_, request)) in elements(kept).zip(call.commands) {
+        flatten(element, *request, reply);
     }
 }
 

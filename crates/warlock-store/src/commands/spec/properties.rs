@@ -59,6 +59,8 @@ pub enum Property {
     Quits,
     /// It does not use up a preceding `CLIENT CACHING`.
     KeepsCaching,
+    /// It opens the stream of a session on its connection.
+    OpensStream,
 }
 
 /// What a command does to whole databases.

@@ -45,6 +45,22 @@ impl CommandSpec {
         spec.keys[0].is_some()
     }
 
+    /// The keys that `request` names, or `None` if it also concerns keys that it does not name. A
+    /// script counts as concerning the keys that it declares.
+    #[must_use]
+    pub fn keys_concerned<'a>(&self, request: &Request<'a>) -> Option<Vec<&'a [u8]>> {
+        let (spec, request) = self.innermost(request).unwrap_or((self, *request));
+        let has_pattern = || request.args().skip(2).any(|word| word.contains(&b'*'));
+        let concerns_all = spec.lists_keys()
+            || spec.is_flush()
+            || spec.has(Property::CountsKeys)
+            || (spec.has(Property::Sorts) && has_pattern());
+        match spec.check(&request) {
+            Ok(()) => (!concerns_all).then(|| spec.keys_named(&request)),
+            Err(_) => Some(Vec::new()),
+        }
+    }
+
     /// Whether the word after its name is its only key, whatever follows.
     pub(crate) fn has_one_key(&self) -> bool {
         let is_first = |it: KeySpec| matches!(it.place, Place::Range { first: 1, last: 1, .. });

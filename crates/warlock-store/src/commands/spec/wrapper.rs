@@ -11,16 +11,24 @@ pub enum Wrapper {
     Guard,
     /// `SESSION.ONCE session serial`
     Once,
+    /// `SESSION.CALL session serial lowest after`
+    Call,
 }
 
 impl Wrapper {
     /// The number of words before the wrapped command.
-    pub(crate) const LENGTH: usize = 3;
+    #[inline]
+    pub(crate) const fn length(self) -> usize {
+        match self {
+            Self::Guard | Self::Once => 3,
+            Self::Call => 5,
+        }
+    }
 
     /// The wrapped command of a request for a wrapper. It may be empty or unknown.
     #[inline]
-    pub(crate) fn inner(request: Request<'_>) -> Request<'_> {
-        request.skip(Self::LENGTH)
+    pub(crate) fn inner(self, request: Request<'_>) -> Request<'_> {
+        request.skip(self.length())
     }
 }
 
@@ -30,6 +38,13 @@ impl CommandSpec {
     #[inline]
     pub fn is_guard(&self) -> bool {
         self.wrapper == Some(Wrapper::Guard)
+    }
+
+    /// Whether it is `SESSION.ONCE` or `SESSION.CALL`.
+    #[must_use]
+    #[inline]
+    pub const fn is_exactly_once(&self) -> bool {
+        matches!(self.wrapper, Some(Wrapper::Once | Wrapper::Call))
     }
 
     /// Whether it runs a script or guards a command. It only reads if that does.
@@ -44,6 +59,6 @@ impl CommandSpec {
     #[must_use]
     #[inline]
     pub fn wrapped<'a>(&self, request: &Request<'a>) -> Option<Request<'a>> {
-        self.wrapper.map(|_| Wrapper::inner(*request))
+        self.wrapper.map(|wrapper| wrapper.inner(*request))
     }
 }

@@ -15,7 +15,7 @@ use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Entries, Kind};
 use warlock_resp::{Request, RequestSpans};
 
-use super::spec::{CommandSpec, Renewal, Routing};
+use super::spec::{CommandSpec, Renewal, Routing, Wrapper};
 
 pub(crate) use authorize::is_allowed_by;
 pub(crate) use authorize::keeps_etcd;
@@ -47,7 +47,10 @@ impl CommandSpec {
         &self,
         request: &Request<'a>,
     ) -> impl Iterator<Item = Request<'a>> + use<'a> {
-        let next = |inner: &Request<'a>| lookup(inner.name())?.wrapped(inner);
+        // No wrapper takes `SESSION.CALL`, and earlier feature versions do not know its words.
+        let next = |inner: &Request<'a>| {
+            lookup(inner.name()).filter(|it| it.wrapper != Some(Wrapper::Call))?.wrapped(inner)
+        };
         std::iter::successors(self.wrapped(request), next).filter(|inner| !inner.is_empty())
     }
 

@@ -7,7 +7,7 @@ use warlock_store::{Class, CommandSpec, Compound, Property, Renewal};
 use super::Pipeline;
 use super::order::Start;
 use crate::api::worker::WorkerRequest;
-use crate::client::commands::{Command, Needs};
+use crate::client::commands::{Command, Commit, Needs};
 use crate::client::connection::queueing;
 use crate::client::connection::reader::Verdict;
 use crate::client::connection::step::{Reason, Step};
@@ -136,9 +136,41 @@ impl Pipeline {
         }
     }
 
+    /// Runs `LOCK.COMMIT`. The error for a malformed one must not overtake earlier replies.
+    pub(super) fn commit(
+        &mut self,
+        commit: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        let store = &turn.shared.store;
+        let demand = Commit::parse(request, store).ok().map(|it| it.demand(store));
+        let entry = demand.map(|demand| self.in_flight.entry(demand, turn));
+        if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
+            return Step::Waits(Reason::Order);
+        }
+        self.state.note_command(commit.spec, request);
+        self.enter_transaction((commit, request), demand.unwrap_or_default(), false, turn)
+    }
+
     fn write_transaction(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
-        let (demand, is_renewal) =
-            (self.state.transaction.demand(), self.state.transaction.only_renews());
+        let transaction = &self.state.transaction;
+        self.enter_transaction(
+            (exec, request),
+            transaction.demand(),
+            transaction.only_renews(),
+            turn,
+        )
+    }
+
+    /// Has a command send its transaction to the log, once the scheduler permits that.
+    fn enter_transaction(
+        &mut self,
+        (exec, request): (Command, Request<'_>),
+        demand: Demand,
+        is_renewal: bool,
+        turn: &mut Turn,
+    ) -> Step {
         if !self.may_enter(&demand, || is_renewal, turn) {
             return Step::Waits(Reason::Permit);
         }

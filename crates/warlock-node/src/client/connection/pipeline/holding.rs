@@ -172,7 +172,7 @@ pub(super) fn is_held_by_pause(
     let writes = match (command.route(request), spec.class_of(&request)) {
         (Route::Here(Needs::Transaction), _) if state.transaction.only_renews() => return false,
         (Route::Here(Needs::Transaction), Class::Connection(_)) => state.transaction.has_writes(),
-        (Route::Here(Needs::Target), _) => true,
+        (Route::Here(Needs::Target | Needs::Commit), _) => true,
         (_, Class::Connection(_)) => return false,
         _ if spec.renewal(&request) == Renewal::Only => return false,
         _ => !turn.shared.store.only_reads(spec, &request),

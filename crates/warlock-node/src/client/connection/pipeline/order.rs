@@ -119,6 +119,7 @@ impl Pipeline {
         matches!(self.state.replies, Replies::All | Replies::None)
             && self.state.tracking.is_none()
             && !self.state.is_subscribed()
+            && self.state.stream_user.is_none()
             && self.in_flight.has_room_for_reply()
             && !turn.shared.counters.statistics.is_monitored()
     }

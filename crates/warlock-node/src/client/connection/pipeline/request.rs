@@ -319,6 +319,7 @@ impl Pipeline {
             Route::Read => self.read(spec, request, turn),
             Route::Log => self.read_compound(spec, request, turn),
             Route::Here(Needs::Transaction) => self.execute(command, request, turn),
+            Route::Here(Needs::Commit) => self.commit(command, request, turn),
             Route::Here(needs) => {
                 let start = if command.is_immediate() { Start::Immediate } else { Start::Alone };
                 if !self.may_start(start, turn) {

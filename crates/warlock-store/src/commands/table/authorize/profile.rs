@@ -115,6 +115,8 @@ pub(super) fn of_connection_command(name: &str) -> Categories {
         ("exec", _) => "slow transaction",
         ("info", _) => "slow dangerous",
         ("lastsave" | "role", _) => "admin fast dangerous",
+        ("lock.commit", _) => "write slow lock",
+        ("lock.getkeys" | "lock.readcommands", _) => "fast lock",
         ("lock.history", _) => "read slow lock",
         ("lolwut", _) => "read fast",
         ("migrate", _) => "keyspace write slow dangerous",

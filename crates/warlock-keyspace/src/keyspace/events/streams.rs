@@ -1,0 +1,152 @@
+//! The streams of sessions, which `SESSION.WATCH` opens.
+//!
+//! A stream is not part of the state. Its node registers it in the step that replies the requests
+//! of the session, and derives a change from each later step, so the stream has no gap. A node
+//! that skips slots, or has no memory for a change, closes the connections of its streams.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use warlock_data::base::limits::STREAMS_PER_SESSION;
+use warlock_data::log::entry::{ConnectionId, User};
+use warlock_resp::ReplyWriter;
+
+use super::{Event, Events};
+use crate::keyspace::locks::changes::Forcing;
+
+/// The calls of `LOCK.FORCE` that are remembered for holders that a later batch removes.
+const FORCINGS_MAX: usize = 64;
+
+/// One change of a session or of one of its lock requests. Fields that do not apply are empty.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SessionChange {
+    /// The id of the session.
+    pub session: u64,
+    /// `granted`, `withdrawn`, `ended` or `over`.
+    pub event: &'static str,
+    /// The owner of the request.
+    pub owner: Vec<u8>,
+    /// The fencing token of the request.
+    pub token: u64,
+    /// The log time of a grant.
+    pub time_ms: u64,
+    /// Why the request or the session has ended.
+    pub cause: &'static str,
+    /// The user who has forced the lock.
+    pub by: String,
+    /// The text that was given with `LOCK.FORCE` or `LOCK.RELEASE`.
+    pub reason: Vec<u8>,
+}
+
+/// A connection of this node that watches a session.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Stream {
+    /// The connection.
+    pub connection: ConnectionId,
+    /// The user who has opened the stream.
+    pub user: User,
+    /// The stream leaves out what the commands of the session report in their replies.
+    pub skips_replied: bool,
+}
+
+/// The streams of this node. One whose connection has closed stays until its session ends.
+#[derive(Debug, Default)]
+pub struct Streams {
+    /// Oldest first.
+    by_session: BTreeMap<u64, Vec<Stream>>,
+    /// Newest first.
+    forcings: VecDeque<Forcing>,
+}
+
+impl SessionChange {
+    /// The last event of a session.
+    pub const OVER: &str = "over";
+
+    pub(crate) fn of(session: u64, event: &'static str, owner: &[u8], cause: &'static str) -> Self {
+        Self { session, event, owner: owner.to_vec(), cause, ..Self::default() }
+    }
+
+    /// An upper bound on its bytes, in memory and as a push.
+    #[must_use]
+    pub const fn length(&self) -> usize {
+        2 * size_of::<Self>() + self.owner.len() + self.by.len() + self.reason.len()
+    }
+
+    /// Writes the change as a push.
+    pub fn write(&self, reply: &mut ReplyWriter<'_>) {
+        reply.push(9);
+        reply.bulk(b"session");
+        reply.integer(self.session.cast_signed());
+        reply.bulk(self.event.as_bytes());
+        reply.bulk(&self.owner);
+        reply.integer(self.token.cast_signed());
+        reply.integer(self.time_ms.cast_signed());
+        for text in [self.cause.as_bytes(), self.by.as_bytes(), &self.reason] {
+            reply.bulk(text);
+        }
+    }
+}
+
+impl Streams {
+    /// Whether a stream of the session gets a change, which a command may also have replied.
+    #[inline]
+    pub(crate) fn wants(&self, session: u64, is_replied: bool) -> bool {
+        self.recipients(session, is_replied).next().is_some()
+    }
+
+    pub(crate) fn note_forcing(&mut self, forcing: &Forcing) {
+        self.forcings.truncate(FORCINGS_MAX - 1);
+        self.forcings.push_front(forcing.clone());
+    }
+
+    /// The newest `LOCK.FORCE` of a lock that `is_named`.
+    pub(crate) fn last_forcing(&self, is_named: impl Fn(&[u8]) -> bool) -> Option<&Forcing> {
+        self.forcings.iter().find(|it| is_named(&it.name))
+    }
+
+    /// Forgets the streams that these events end. No step can take the events back any more.
+    pub(super) fn remove_ended(&mut self, events: &[Event]) {
+        for event in events {
+            if let Event::Streamed { change, .. } = event
+                && change.event == SessionChange::OVER
+            {
+                self.by_session.remove(&change.session);
+            } else if let Event::Dismissed { connection: None, .. } = event {
+                self.by_session.clear();
+            }
+        }
+    }
+
+    #[inline]
+    fn recipients(&self, session: u64, is_replied: bool) -> impl Iterator<Item = Stream> {
+        let streams = self.by_session.get(&session).into_iter().flatten().copied();
+        streams.filter(move |it| !(is_replied && it.skips_replied))
+    }
+}
+
+impl Events {
+    /// Begins a stream. The step must not be taken back afterwards.
+    pub fn open_stream(&mut self, session: u64, stream: Stream) {
+        // The end of the session could not be reported in this batch.
+        if self.room.is_none() {
+            let (connection, reason) = (Some(stream.connection), super::NO_ROOM);
+            return self.push(Event::Dismissed { connection, reason });
+        }
+        let streams = self.streams.by_session.entry(session).or_default();
+        streams.retain(|it| it.connection != stream.connection);
+        streams.push(stream);
+        if streams.len() > STREAMS_PER_SESSION {
+            let connection = Some(streams.remove(0).connection);
+            self.push(Event::Dismissed { connection, reason: "its session has newer streams" });
+        }
+    }
+
+    /// Sends a change to the streams that [want](Streams::wants) it.
+    pub(crate) fn stream(&mut self, change: &SessionChange, is_replied: bool) {
+        for to in Vec::from_iter(self.streams.recipients(change.session, is_replied)) {
+            self.offer(change.length(), || Event::Streamed {
+                to,
+                change: Box::new(change.clone()),
+            });
+        }
+    }
+}
