@@ -4,7 +4,7 @@ import queue
 import subprocess
 import sys
 import threading
-from typing import Self
+from typing import IO, Self
 
 from .waiting import PATIENCE
 
@@ -12,9 +12,13 @@ from .waiting import PATIENCE
 class Child:
     """A process that is talked to in lines."""
 
-    def __init__(self, *command: object) -> None:
+    def __init__(self, *command: object, stderr: IO[bytes] | None = None) -> None:
         self.process = subprocess.Popen(
-            [*map(str, command)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [*map(str, command)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=stderr,
+            text=True,
         )
         self.lines: list[str] = []
         self._unheard: queue.Queue[str] = queue.Queue()
@@ -32,7 +36,10 @@ class Child:
         print(line, file=self.process.stdin, flush=True)
 
     def hear(self) -> str:
-        return self._unheard.get(timeout=PATIENCE)
+        try:
+            return self._unheard.get(timeout=PATIENCE)
+        except queue.Empty:
+            raise TimeoutError(f"{self.process.args!r} is silent after {self.lines[-5:]}") from None
 
     def ask(self, line: str) -> str:
         self.tell(line)

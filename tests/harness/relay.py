@@ -16,10 +16,14 @@ class Relay:
     def __init__(self, target: int, own: tuple[str, int] = ("127.0.0.1", 0)) -> None:
         self.doomed: bytes | None = None  # A pattern, until it has matched.
         self.withheld: bytes | None = None  # A pattern of requests that wait for `resume`.
+        self.mutes: bytes | None = None  # A pattern of requests that set `is_mute`.
+        self.is_mute = False  # Requests pass, and all replies are lost.
+        self.is_down = False  # New connections are closed at once.
         self.target = target
         self.allowance = math.inf  # Bytes of traffic, after which the rest waits for `resume`.
         self.is_holding, self._resumed = False, threading.Event()
-        self.traffic = bytearray()
+        self.traffic = bytearray()  # Both directions.
+        self.requests = bytearray()
         self._ends: list[socket.socket] = []
         self._listener = socket.create_server(own)
         self.port: int = self._listener.getsockname()[1]
@@ -28,6 +32,7 @@ class Relay:
     def close(self) -> None:
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
+        self.cut()
 
     def cut(self) -> None:
         """Ends the present connections."""
@@ -46,6 +51,9 @@ class Relay:
             while True:
                 near, _ = self._listener.accept()
                 self._ends.append(near)
+                if self.is_down:
+                    near.close()
+                    continue
                 threading.Thread(target=self._carry, args=[near], daemon=True).start()
 
     def _carry(self, near: socket.socket) -> None:
@@ -58,6 +66,10 @@ class Relay:
             while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
                 if source is far and is_doomed:
                     return
+                if source is far and self.is_mute:
+                    continue
+                if source is near and (pattern := self.mutes) and re.search(pattern, data):
+                    self.is_mute, self.mutes = True, None
                 if source is near and (pattern := self.doomed) and re.search(pattern, data):
                     is_doomed, self.doomed = True, None
                 is_withheld = source is near and self.withheld and re.search(self.withheld, data)
@@ -66,3 +78,8 @@ class Relay:
                     self._resumed.wait()
                 (far if source is near else near).sendall(data)
                 self.traffic += data
+                if source is near:
+                    self.requests += data
+                if is_withheld:
+                    # The sender may be gone, and a node may drop what a closed connection has sent.
+                    select.select([far], [], [], 1)

@@ -52,7 +52,10 @@ If the library fails as it starts, the actor prints the error and ends.
 
 import json
 import os
+import re
 import sys
+import tempfile
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -70,19 +73,23 @@ JAVA = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData
 JAVA += ["-XX:-UseDynamicNumberOfCompilerThreads", "-cp", str(TARGET / "java")]
 
 FORKING = ["threads", "gevent", *(["eventlet"] if IS_FULL else [])]
-PROGRAMS: dict[str, list[object]] = {
+COMMANDS: dict[str, list[object]] = {
     "rust": [WARLOCKD.with_name("warlock-actor")],
-    "node": ["node", ROOT / "crates/warlock-web/tests/actor.js"],
+    **{it: ["node", ROOT / "crates/warlock-web/tests/actor.js"] for it in ["node", "node-resp"]},
     "go": [GO_PROGRAMS / "actor"],
-    "java": [*JAVA, "warlock.Actor"],
+    "java": [*JAVA, "--limit-modules", "java.base,jdk.crypto.ec", "warlock.Actor"],
     **{
         it: [sys.executable, Path(__file__).with_name("actor.py"), it]
         for it in [*FORKING, "asyncio"]
     },
 }
-CLIENTS = [*PROGRAMS, "admin"]
+# The variable selects some clients, as in CONTRACT_CLIENTS="go admin".
+CLIENTS = os.environ.get("CONTRACT_CLIENTS", "").split() or [*COMMANDS, "admin"]
+LIBRARIES = [it for it in CLIENTS if it != "admin"]
 GATEWAY_OFFSET = 300
 TTL = 24
+# The time that counts as "at once". With STEADY, a renewal or a timeout takes three times as long.
+PROMPT = PATIENCE / 3
 
 
 def port_of(client: str, node: int) -> int:
@@ -95,21 +102,36 @@ class Actor:
     child: Child
 
     def __init__(self, client: str, settings: dict[str, Any], wrapper: list[object]) -> None:
-        # A guarded command in Rust waits half of this for a node that hangs.
-        timeout = PATIENCE // 3 if client == "rust" else PATIENCE
-        usual = {"ttl": TTL, "timeout": timeout, "max_hold": None, "discover": False}
-        self.client, self.name, self.settings = client, settings["name"], usual | settings
+        usual: dict[str, Any] = {
+            "ttl": TTL,
+            "timeout": PATIENCE,
+            "max_hold": None,
+            "discover": False,
+        }
+        self.settings = usual | {"shared": False, "permits": None} | settings
+        self.client, self.name = client, settings["name"]
+        if client == "node-resp":
+            self.settings["addresses"] = re.sub("(^|,)", r"\1redis://", settings["addresses"])
         self._wrapper = wrapper
         self._start()
 
     def __repr__(self) -> str:
         return f"<{self.name}: {self.child.lines[-5:]}>"
 
+    @property
+    def pid(self) -> int:
+        return self.child.process.pid
+
     def stop(self) -> None:
         self.child.__exit__()
 
     def ask(self, line: str) -> str:
         return self.child.ask(line)
+
+    def ask_promptly(self, line: str) -> str:
+        start, answer = time.monotonic(), self.ask(line)
+        assert time.monotonic() - start < PROMPT, (self, "has waited for a renewal or a timeout")
+        return answer
 
     def do(self, line: str) -> None:
         answer = self.ask(line)
@@ -129,10 +151,10 @@ class Actor:
     def threads(self) -> int:
         if self.client == "go":
             return int(self.ask("goroutines"))  # Its runtime keeps idle threads for ever.
-        return len([*Path(f"/proc/{self.child.process.pid}/task").iterdir()])
+        return len([*Path(f"/proc/{self.pid}/task").iterdir()])
 
     def _start(self) -> None:
-        self.child = Child(*self._wrapper, *PROGRAMS[self.client], json.dumps(self.settings))
+        self.child = Child(*self._wrapper, *COMMANDS[self.client], json.dumps(self.settings))
 
 
 class Admin(Actor):
@@ -140,40 +162,67 @@ class Admin(Actor):
 
     JOB = "trap '' TERM; echo $WARLOCK_TOKEN $$; read line"
 
+    def __repr__(self) -> str:
+        return f"<{self.name}: {self.child.lines[-5:]} {self._errors()}>"
+
+    def stop(self) -> None:
+        super().stop()
+        self._stderr.close()
+
     def ask(self, line: str) -> str:
-        match line:
+        action, _, argument = line.partition(" ")
+        match action:
             case "request":
-                self._request()
+                self._request(self.settings["credentials"], argument, self.JOB)
             case "token":
                 token, _, self._job = self.child.hear().partition(" ")
                 return token if token.isdigit() else self._outcome()
             case "held":
                 return "true" if Path("/proc", self._job).exists() else "false"
+            case "why":
+                self.child.wait()
+                return self._errors()
             case "release":
                 if self.ask("held") == "true":
                     with suppress(BrokenPipeError):
                         self.child.tell("")
                 return self._outcome()
+            case "login":
+                self._request(argument, "", "true")
+                return self._outcome()
             case "close":
                 self.child.process.terminate()
                 self.child.wait()
+            case "crash":
+                self.child.process.kill()
         return "ok"
 
     def counts(self, *answers: str) -> bool:
-        return True  # It has no guarded commands.
+        return True  # The command has no guarded commands.
 
     def _start(self) -> None:
         self.child = Child("true")
+        self._stderr = tempfile.TemporaryFile("a+b")  # noqa: SIM115 (`stop` closes the file)
 
-    def _request(self) -> None:
+    def _request(self, credentials: str, wait: str, job: str) -> None:
         it = self.settings
-        words = ["--addr", it["addresses"], "--credentials", it["credentials"]]
-        words += ["--timeout", it["timeout"], "lock", self.name, "--ttl", f"{it['ttl']}s"]
+        options = ["--addr", it["addresses"], "--credentials", credentials]
+        options += ["--timeout", it["timeout"], "lock", self.name, "--ttl", f"{it['ttl']}s"]
         for limit in filter(it.get, ["min_hold", "max_hold"]):
-            words += [f"--{limit.replace('_', '-')}", f"{it[limit]}s"]
-        self.stop()
-        self.child = Child(*self._wrapper, ADMIN, *words, "--", "sh", "-c", self.JOB)
+            options += [f"--{limit.replace('_', '-')}", f"{it[limit]}s"]
+        if wait:
+            options += ["--wait", f"{wait}s"]
+        super().stop()
+        self._stderr.truncate(0)
+        command = [*self._wrapper, ADMIN, *options, "--", "sh", "-c", job]
+        self.child = Child(*command, stderr=self._stderr)
+
+    def _errors(self) -> str:
+        return os.pread(self._stderr.fileno(), 1 << 16, 0).decode()
 
     def _outcome(self) -> str:
         status = self.child.wait()
-        return {0: "ok", 12: "lost", 13: "denied", 143: "lost"}.get(status, f"status {status}")
+        if status in (1, 2):
+            return f"invalid {self._errors()}"
+        outcomes = {0: "ok", 3: "unavailable", 4: "unavailable", 11: "busy", 13: "denied"}
+        return (outcomes | {12: "lost", 143: "lost"}).get(status, f"status {status}")

@@ -4,9 +4,11 @@ import secrets
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 from harness.cluster import STEADY, Cluster
+from stage import Stage, single_node
 
 from warlock_client import Warlock
 
@@ -15,6 +17,23 @@ from warlock_client import Warlock
 def cluster() -> Iterator[Cluster]:
     with Cluster() as started:
         yield started
+
+
+@pytest.fixture(scope="session")
+def alone() -> Iterator[Cluster]:
+    with single_node() as started:
+        yield started
+
+
+@pytest.fixture
+def stage(cluster: Cluster, name: str, stack: ExitStack, tmp_path: Path) -> Stage:
+    return Stage(cluster, name, stack, tmp_path)
+
+
+@pytest.fixture
+def solo(alone: Cluster, name: str, stack: ExitStack, tmp_path: Path) -> Stage:
+    """A stage on a single node."""
+    return Stage(alone, name, stack, tmp_path)
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""The clients for Go and Java, beyond `test_contract.py`."""
+"""The clients for Go and Java, beyond the files `test_contract_*.py`."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from actors import GO_PROGRAMS, JAVA, TARGET, Actor, port_of
+from actors import GO_PROGRAMS, JAVA, LIBRARIES, TARGET, Actor, port_of
 from harness import ADMIN, ROOT
 from harness.cluster import Cluster, frozen
 from harness.waiting import LONG_PATIENCE, PATIENCE, eventually
@@ -104,7 +104,6 @@ def test_a_secured_cluster_takes_certificates_and_tells_mistakes(
     root, file = tmp_path / "root", tmp_path / "app"
     admin = partial(cluster.admin, "--timeout", PATIENCE, "--credentials", root)
     cluster.admin("--timeout", PATIENCE, "secure", "init", "--out", root)
-    # Without channels, the clients learn of a grant by asking.
     admin("exec", "ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+@all")
     admin("exec", "CONFIG", "SET", "tls-auth-clients-user", "CN")
     admin("cert", "issue", "app", "--out", file)
@@ -134,9 +133,7 @@ def test_five_languages_count_under_one_lock(stack: ExitStack, tmp_path: Path) -
     cluster = stack.enter_context(Cluster())
     root, file = tmp_path / "root", tmp_path / "app"
     login = ("--timeout", PATIENCE, "--credentials", root)
-    # Rust needs most of its timeout to leave a frozen node, so it begins at a follower.
-    nodes = dict.fromkeys(["go", "java", "threads", "node"], cluster.master())
-    nodes["rust"] = cluster.follower()
+    nodes = dict.fromkeys(LIBRARIES, cluster.master())
     cluster.admin("--timeout", PATIENCE, "secure", "init", "--out", root)
     cluster.admin(*login, "user", "add", "app", "--prefix", "app:", "--out", file)
     cluster.admin(*login, "secure", "enforce", "--force")
