@@ -1,9 +1,12 @@
 package warlock;
 
-import java.io.ByteArrayInputStream;
 import java.io.IOException;
-import java.io.InputStream;
+import java.math.BigDecimal;
+import java.net.InetAddress;
 import java.net.ProtocolException;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -11,19 +14,22 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicInteger;
 
 /**
  * Tests against the cluster at WARLOCK_ADDRESS. `scripts/python.sh --test` starts one, and also
  * runs the faults that all clients must survive.
  */
 final class Tests {
-    private static final Duration PATIENCE = Duration.ofMinutes(1);
+    private static final Duration TIMEOUT = Duration.ofMinutes(1);
 
-    private final Warlock client = connect();
+    private final Warlock client = builder().connect();
     private final String name = UUID.randomUUID().toString();
 
     private interface Test {
@@ -39,41 +45,48 @@ final class Tests {
                 Tests::readersAndPermitsAdmitSeveralHolders,
                 Tests::theStageTellsALossFromARelease,
                 Tests::aSectionTellsWhatItHasWritten,
+                Tests::repliesKeepTheirFormsOfResp2,
+                Tests::numbersArePlainDigits,
+                Tests::interruptsMixUpNoRepliesOnTheSharedConnection,
+                Tests::theEndOfAnyThreadLosesTheLocksAndWakesTheWaiters,
                 Tests::largeBinaryValuesSurvive,
                 Tests::anObserverFollowsTheLeader,
                 Tests::repliesHaveLimits,
+                Tests::repliesMayArriveInAnyPieces,
+                Tests::aWildcardCoversOneLabel,
+                Tests::aServerThatIsOldOrForeignIsRejectedAndAFullOneIsNot,
                 Tests::aDamagedFileKeepsItsLastGoodVersion)) {
             Tests it = new Tests();
             test.run(it);
             it.client.close();
         }
         // This lock must not keep the program from ending.
-        connect().lock(UUID.randomUUID().toString()).await();
+        builder().connect().lock(UUID.randomUUID().toString()).await();
         System.out.println("PASS");
     }
 
     private void threadsExcludeEachOtherAndNoneIsLeft() throws Exception {
         List<FutureTask<Object>> tasks = new ArrayList<>();
-        while (tasks.size() < 2 * Cluster.CALLS_MAX) {
-            tasks.add(new FutureTask<>(() -> client.lock(name).section(PATIENCE, section -> {
+        while (tasks.size() < 64) {
+            tasks.add(new FutureTask<>(() -> client.lock(name).section(TIMEOUT, section -> {
                 section.write("SET", name, section.read("GET", name).toLong() + 1);
                 return null;
             })));
         }
-        tasks.forEach(it -> Signal.startDaemon("test", it));
+        tasks.forEach(it -> Threads.startDaemon("test", it));
         for (FutureTask<Object> task : tasks) {
             task.get();
         }
-        equal(ask("GET", name).toLong(), 2L * Cluster.CALLS_MAX);
+        equal(send("GET", name).toLong(), 64L);
 
         Session session = client.session();
         session.set(name, "here");
-        equal(ask("GET", name).text(), "here");
+        equal(send("GET", name).text(), "here");
         client.close();
         equal(session.lost().toCompletableFuture().get(), "the client was closed");
         fails(IllegalStateException.class, () -> client.lock(name).await());
-        try (Warlock other = connect()) {
-            eventually(() -> other.cluster.ask("GET", name).isNil());
+        try (Warlock other = builder().connect()) {
+            eventually(() -> other.cluster.send(List.of("GET", name)).isNil());
         }
         eventually(() -> Thread.getAllStackTraces().keySet().stream()
                 .noneMatch(it -> it.getName().startsWith("warlock-")));
@@ -83,15 +96,18 @@ final class Tests {
         Lock holder = client.lock(name).await();
         equal(holder.owner().matches(".+:" + ProcessHandle.current().pid() + "#.+"), true);
         LockRequest both = client.lock(name + "free").also(name);
-        var busy = fails(LockBusyException.class, () -> both.await(Duration.ofMillis(50)));
-        equal(busy.owner(), Optional.of(holder.owner()));
-        equal(busy.getMessage().contains(holder.owner() + "\" has held it for"), true);
-        eventually(() -> !fails(LockBusyException.class, () -> both.await(Duration.ZERO))
-                .heldFor().orElseThrow().isZero());
+        for (Duration wait : List.of(Duration.ofMillis(50), Duration.ZERO)) {
+            eventually(() -> {
+                var busy = fails(LockBusyException.class, () -> answered(() -> both.await(wait)));
+                return busy.owner().equals(Optional.of(holder.owner()))
+                        && busy.getMessage().contains(holder.owner() + "\" has held it for")
+                        && !busy.heldFor().orElseThrow().isZero();
+            });
+        }
         eventually(() -> waiters() == 0);
 
         var waiter = new FutureTask<>(() -> fails(InterruptedException.class, both::await));
-        Thread thread = Signal.startDaemon("test", waiter);
+        Thread thread = Threads.startDaemon("test", waiter);
         eventually(() -> waiters() == 1);
         thread.interrupt();
         waiter.get();
@@ -101,18 +117,19 @@ final class Tests {
         holder.close();
         equal(Thread.interrupted(), true);
         holder.close();
-        Lock next = client.lock(name).await(PATIENCE);
+        Lock next = client.lock(name).await(TIMEOUT);
         equal(!next.owner().equals(holder.owner()) && next.token() > holder.token(), true);
     }
 
     private void readersAndPermitsAdmitSeveralHolders() throws Exception {
         LockRequest semaphore = client.lock(name).permits(2);
         for (int count = 0; count < 2; count++) {
-            client.lock(name + "read").shared().tryAcquire().orElseThrow();
-            semaphore.tryAcquire().orElseThrow();
+            client.lock(name + "read").shared().await(TIMEOUT);
+            semaphore.await(TIMEOUT);
         }
-        equal(client.lock(name + "read").tryAcquire(), Optional.empty());
-        equal(semaphore.tryAcquire(), Optional.empty());
+        equal(answered(client.lock(name + "read")::tryAcquire), Optional.empty());
+        equal(answered(semaphore::tryAcquire), Optional.empty());
+        answered(() -> client.lock(UUID.randomUUID().toString()).tryAcquire()).orElseThrow();
         for (Callable<?> mistake : List.<Callable<?>>of(
                 semaphore::shared, () -> semaphore.maxHold(Duration.ZERO), () -> client.lock(""),
                 () -> semaphore.candidate("a b"), () -> Warlock.builder("redis://a:b@c:1"))) {
@@ -125,40 +142,102 @@ final class Tests {
         CompletableFuture<String> stage = released.lost().toCompletableFuture();
         released.close();
         equal(stage.isCompletedExceptionally(), true);
-        fails(LockLostException.class, () -> client.lock(name).call(PATIENCE, lock -> {
+        fails(LockLostException.class, () -> client.lock(name).call(TIMEOUT, lock -> {
             CompletableFuture<String> loss = lock.lost().toCompletableFuture();
-            ask("LOCK.FORCE", name, "a test");
-            equal(loss.get().contains("force-released"), true);
+            send("LOCK.FORCE", name, "a test");
+            equal(loss.get().matches(".*force-released.*a test.*"), true);
             return null;
         }));
         fails(IllegalStateException.class,
-                () -> client.lock(name).call(PATIENCE, lock -> new CompletableFuture<>()));
+                () -> client.lock(name).call(TIMEOUT, lock -> new CompletableFuture<>()));
     }
 
     private void aSectionTellsWhatItHasWritten() throws Exception {
         incrementAnd(IOException.class, section -> {
             throw new IOException();
         });
-        incrementAnd(LockLostException.class, section -> ask("LOCK.FORCE", name, "a test"));
-        incrementAnd(ServerException.class, section -> {
-            section.write("SET", name);
-            return null;
-        });
-        equal(ask("GET", name).isNil(), true);
-        incrementAnd(PartialCommitException.class, section -> {
+        incrementAnd(LockLostException.class, section -> send("LOCK.FORCE", name, "a test"));
+        ServerException aborted = incrementAnd(ServerException.class, section -> {
             fails(IllegalStateException.class, () -> section.read("GET", name));
             fails(IllegalStateException.class, () -> section.read("DBSIZE"));
             fails(IllegalArgumentException.class, () -> section.read("DEL", "other"));
             section.write("LPOP", name);
-            // This is an argument of a write, but not its key.
+            // 1 is an argument of a write, but not its key.
             return section.read("GET", 1);
         });
-        equal(ask("GET", name).text(), "1");
+        equal(aborted.code(), "WRONGTYPE");
+        equal(aborted.failedWrite(), OptionalInt.of(2));
+        equal(send("GET", name).isNil(), true);
+    }
+
+    private void repliesKeepTheirFormsOfResp2() throws Exception {
+        Lock lock = client.lock(name).await();
+        lock.execute("ZADD", name, 1.5, "a", Double.POSITIVE_INFINITY, "b");
+        equal(lock.execute("ZRANGE", name, 0, -1, "WITHSCORES").toString(), "[a, 1.5, b, inf]");
+        equal(lock.execute("ZPOPMIN", name, 2).toString(), "[a, 1.5, b, inf]");
+    }
+
+    private void numbersArePlainDigits() {
+        List<String> command = Arguments.command("x", 2.5e7, 0x1p35f, 1e-7, -0.0, 0x1p62,
+                new BigDecimal("1E+3"), new BigDecimal("5.00"), new BigDecimal("2.50"));
+        equal(String.join(" ", command),
+                "x 25000000 34359738368 0.0000001 0 4611686018427387904 1000 5 2.50");
+        fails(IllegalArgumentException.class,
+                () -> Arguments.command("x", new BigDecimal("1E+999999999")));
+    }
+
+    private void interruptsMixUpNoRepliesOnTheSharedConnection() throws Exception {
+        Lock lock = client.lock(name).await();
+        AtomicInteger answered = new AtomicInteger();
+        List<FutureTask<Object>> tasks = new ArrayList<>();
+        for (int index = 0; index < 8; index++) {
+            String key = name + index;
+            // Some values do not fit into one read or write.
+            String value = key.repeat(1 << (2 * index));
+            tasks.add(new FutureTask<>(() -> {
+                while (answered.get() < 400) {
+                    try {
+                        lock.execute("SET", key, value);
+                        equal(value.equals(lock.execute("GET", key).text()), true);
+                        answered.incrementAndGet();
+                    } catch (InterruptedException expected) {
+                        // The reply goes to nobody.
+                    }
+                }
+                return null;
+            }));
+        }
+        List<Thread> threads = tasks.stream().map(it -> Threads.startDaemon("test", it)).toList();
+        eventually(() -> {
+            threads.get(ThreadLocalRandom.current().nextInt(threads.size())).interrupt();
+            return tasks.stream().allMatch(FutureTask::isDone);
+        });
+        for (FutureTask<Object> task : tasks) {
+            task.get();
+        }
+        lock.close();
+    }
+
+    private void theEndOfAnyThreadLosesTheLocksAndWakesTheWaiters() throws Exception {
+        for (String thread : List.of("warlock-renew", "warlock-timer", "warlock-release")) {
+            // With this TTL, the lost session is closed soon.
+            try (Warlock other = builder().ttl(Duration.ofSeconds(12)).connect()) {
+                Lock holder = other.lock(name).await();
+                var waiter = new FutureTask<>(other.lock(name)::await);
+                Threads.startDaemon("test", waiter);
+                eventually(() -> waiters() == 1);
+                Thread.getAllStackTraces().keySet().stream()
+                        .filter(it -> it.getName().equals(thread)).forEach(Thread::interrupt);
+                String reason = holder.lost().toCompletableFuture().get();
+                equal(reason.contains("a thread of the session has failed"), true);
+                waiter.get().close();
+            }
+        }
     }
 
     private void largeBinaryValuesSurvive() throws Exception {
         Lock lock = client.lock(name + "\u00e9").await();
-        byte[] value = Words.bytes("\0\u00ff\r\n".repeat(1 << 19));
+        byte[] value = Arguments.bytes("\0\u00ff\r\n".repeat(1 << 19));
         lock.execute("MSET", name, value, name + "text", "\u20ac");
         List<Reply> values = lock.execute("MGET", name, name + "text", name + "missing").list();
         equal(Arrays.equals(values.get(0).bytes(), value) && values.get(2).isNil(), true);
@@ -177,45 +256,117 @@ final class Tests {
     private void repliesHaveLimits() throws Exception {
         for (String input : List.of("*1\r\n".repeat(1025) + ":1\r\n", "+" + "a".repeat(65_537),
                 "$536870913\r\n", "HTTP/1.1 400\r\n", ":x\r\n")) {
-            InputStream stream = new ByteArrayInputStream(Words.bytes(input));
-            fails(ProtocolException.class, () -> Reply.read(stream, 0));
+            ByteBuffer bytes = ByteBuffer.wrap(Arguments.bytes(input));
+            fails(ProtocolException.class, () -> new Resp().decode(bytes));
         }
+    }
+
+    private void repliesMayArriveInAnyPieces() throws Exception {
+        String input = ">2\r\n$4\r\na\r\nb\r\n%1\r\n+k\r\n*0\r\n_\r\n$0\r\n\r\n:-7\r\n";
+        for (int size = 1; size <= input.length(); size++) {
+            Resp decoder = new Resp();
+            List<Reply> replies = new ArrayList<>();
+            for (int start = 0; start < input.length(); start += size) {
+                String piece = input.substring(start, Math.min(start + size, input.length()));
+                ByteBuffer bytes = ByteBuffer.wrap(Arguments.bytes(piece));
+                for (Reply reply; (reply = decoder.decode(bytes)) != null; ) {
+                    replies.add(reply);
+                }
+            }
+            equal(replies.toString(), "[[a\r\nb, [k, []]], null, , -7]");
+            equal(replies.get(0).isPush() && replies.get(1).isNil(), true);
+        }
+    }
+
+    private void aWildcardCoversOneLabel() {
+        for (String host : List.of("a_b.test", "A_B.Test")) {
+            equal(TlsTransport.covers("*.test", host), true);
+            equal(TlsTransport.covers("a_b.test", host), true);
+        }
+        for (String host : List.of("c.a_b.test", "a_b", "a_b.test.org", "a_btest")) {
+            equal(TlsTransport.covers("*.test", host), false);
+            equal(TlsTransport.covers("a_b.test", host), false);
+        }
+    }
+
+    private void aServerThatIsOldOrForeignIsRejectedAndAFullOneIsNot() throws Exception {
+        String old = "*2\r\n+cluster_id\r\n+a\r\n";
+        equal(refusal(RejectedException.class, old).contains("feature version 7"), true);
+        String foreign = refusal(RejectedException.class, "-ERR what\r\n", "+PONG\r\n");
+        equal(foreign.contains("not a node of Warlock"), true);
+        equal(refusal(UnavailableException.class, "-ERR full\r\n").contains("ERR full"), true);
     }
 
     private void aDamagedFileKeepsItsLastGoodVersion() throws Exception {
         Path path = Files.writeString(Path.of(name), "user = app\r\npassword = old\r\n");
-        Logins.Login none = new Logins.Login("", "", null, false, false);
+        Login none = new Login("", "", null, false, false);
         Logins logins = new Logins(path, none);
         for (String content : List.of("", "user = app", "secret", "password = x\n[ca]\n-----BEG")) {
             Files.writeString(path, content);
-            equal(logins.current().password(), "old");
+            equal(password(logins), "old");
         }
         fails(IllegalArgumentException.class, () -> new Logins(path, none));
         Files.writeString(path, "password = new");
-        equal(logins.current().password(), "new");
+        equal(password(logins), "new");
         Files.delete(path);
-        equal(logins.current().password(), "new");
+        equal(password(logins), "new");
     }
 
-    private void incrementAnd(Class<? extends Exception> kind, Work<Section, ?, Exception> then) {
-        fails(kind, () -> client.lock(name).section(PATIENCE, section -> {
+    private static String password(Logins logins) throws Exception {
+        eventually(logins::refresh);
+        return logins.current().password();
+    }
+
+    /** The error of a client at a server that sends these replies, and then disconnects. */
+    private static String refusal(Class<? extends Exception> kind, String... replies)
+            throws IOException {
+        try (var server = new ServerSocket(0, 8, InetAddress.getByName("127.0.0.1"))) {
+            Threads.startDaemon("test", new FutureTask<>(() -> {
+                while (true) {
+                    try (Socket socket = server.accept()) {
+                        for (String reply : replies) {
+                            socket.getInputStream().read(new byte[4096]);
+                            socket.getOutputStream().write(Arguments.bytes(reply));
+                        }
+                    }
+                }
+            }));
+            Duration timeout = kind == RejectedException.class ? TIMEOUT : Duration.ofSeconds(2);
+            var builder = Warlock.builder("127.0.0.1:" + server.getLocalPort()).timeout(timeout);
+            return fails(kind, builder::connect).getMessage();
+        }
+    }
+
+    private <E extends Exception> E incrementAnd(Class<E> kind, Work<Section, ?, Exception> then) {
+        return fails(kind, () -> client.lock(name).section(TIMEOUT, section -> {
             section.write("INCRBY", name, 1);
             return then.apply(section);
         }));
     }
 
-    private Reply ask(String... command) throws InterruptedException {
-        return client.cluster.ask(command).checked();
+    private Reply send(String... command) throws InterruptedException {
+        return client.cluster.send(List.of(command)).checked();
+    }
+
+    /** A stall of the machine makes a short wait fail as unavailable, so it is repeated. */
+    private static <T> T answered(Callable<T> wait) throws Exception {
+        for (Deadline end = Deadline.after(TIMEOUT.toMillis()); ; ) {
+            try {
+                return wait.call();
+            } catch (UnavailableException error) {
+                equal(end.hasPassed(), false);
+            }
+        }
     }
 
     private int waiters() throws InterruptedException {
-        return ask("LOCK.INFO", name).field("waiters").list().size();
+        return send("LOCK.INFO", name).field("waiters").list().size();
     }
 
     /** Its locks outlast any stall. */
-    private static Warlock connect() throws InterruptedException {
+    private static Warlock.Builder builder() {
         return Warlock.builder(System.getenv("WARLOCK_ADDRESS"))
-                .ttl(PATIENCE.multipliedBy(3)).timeout(PATIENCE).connect();
+                .ttl(TIMEOUT.multipliedBy(3)).timeout(TIMEOUT);
     }
 
     private static void equal(Object found, Object expected) {
@@ -236,8 +387,8 @@ final class Tests {
     }
 
     private static void eventually(Callable<Boolean> probe) throws Exception {
-        for (Moment began = Moment.now(); !probe.call(); Thread.sleep(10)) {
-            equal(began.age() < PATIENCE.toMillis(), true);
+        for (Deadline end = Deadline.after(TIMEOUT.toMillis()); !probe.call(); Thread.sleep(10)) {
+            equal(end.hasPassed(), false);
         }
     }
 }

@@ -1,136 +1,102 @@
 package warlock;
 
 import java.io.IOException;
-import java.net.ConnectException;
-import java.net.NoRouteToHostException;
 import java.net.SocketTimeoutException;
-import java.net.UnknownHostException;
-import java.util.ArrayList;
-import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.ThreadLocalRandom;
-import java.util.concurrent.TimeUnit;
-import java.util.function.Predicate;
+import java.util.function.Function;
 
-/** Sends what does no harm twice to one node after the other, until one answers. */
+/** Repeats commands that do no harm twice on one node after the other, until one answers. */
 final class Call {
-    static final String FINAL_UNKNOWN = "UNKNOWN repeating cannot tell";
+    /** The cluster recognizes a late duplicate of a lock request only after this time. */
+    static final long ATTEMPT_MIN = 500;
 
     private static final long BACKOFF_MIN = 20;
     private static final long BACKOFF_MAX = 250;
+    private static final String[] REPEATED =
+            {"CLUSTERDOWN", "LOADING", "TRYAGAIN", "SERIAL", "UNKNOWN"};
 
-    /** A moment before the attempt that has the reply. */
-    Moment sent;
     /** Whether an attempt without a reply may have been executed. */
     boolean wasUnknown;
 
-    private final Cluster cluster;
-    private final long timeout;
-    private final Moment began = Moment.now();
-    private final Map<Node, Exception> failures = new LinkedHashMap<>();
+    private final Link link;
+    private final Deadline deadline;
+    private long attemptTimeout;
 
-    Call(Cluster cluster, long timeout) {
-        this.cluster = cluster;
-        this.timeout = timeout;
+    Call(Link link, long attemptTimeout, Deadline deadline) {
+        this.link = link;
+        this.attemptTimeout = attemptTimeout;
+        this.deadline = deadline;
     }
 
-    static boolean isDown(Exception failure) {
-        return failure instanceof ConnectException || failure instanceof NoRouteToHostException
-                || failure instanceof UnknownHostException;
-    }
-
+    /** The reply to one command, which may be an error. */
     Reply send(List<String> command) throws InterruptedException {
-        return sendAll(List.of(command));
+        return sendAll(connection -> List.of(command)).get(0);
     }
 
-    /** Repeats a command or a transaction until it has a reply, which may be an error. */
-    Reply sendAll(List<List<String>> commands) throws InterruptedException {
-        if (!cluster.turns.tryAcquire(timeout, TimeUnit.MILLISECONDS)) {
-            throw new UnavailableException("all connections wait for other calls");
+    /**
+     * The replies to commands that are built anew for each attempt. There is at least one attempt.
+     *
+     * @throws UnavailableException at the deadline, also if the outcome is unknown
+     * @throws RejectedException if all nodes that run refuse the client
+     */
+    List<Reply> sendAll(Function<Connection, List<List<String>>> commands)
+            throws InterruptedException {
+        long backoff = BACKOFF_MIN;
+        for (int failures = 1; ; failures++) {
+            Threads.checkInterrupt();
+            link.checkOpen();
+            Connection connection = link.connect(timeout());
+            List<Reply> replies = connection == null ? null : attempt(connection, commands);
+            if (replies != null) {
+                return replies;
+            }
+            link.checkOpen();
+            if (failures >= link.targetCount()) {
+                failures = 0;
+                if (link.haveAllFailed(RejectedException.class::isInstance)) {
+                    throw link.error();
+                } else if (link.haveAllFailed(it -> it instanceof SocketTimeoutException
+                        || it instanceof RejectedException)) {
+                    // The nodes may be far away, or delay logins after wrong ones.
+                    attemptTimeout = Math.min(4 * attemptTimeout, deadline.remaining());
+                }
+                long pause = ThreadLocalRandom.current().nextLong(backoff / 2, backoff);
+                Thread.sleep(Math.min(pause, deadline.remaining()));
+                backoff = Math.min(2 * backoff, BACKOFF_MAX);
+            }
+            if (deadline.hasPassed()) {
+                throw link.error();
+            }
         }
+    }
+
+    /** A node that hangs must leave time for the next one. */
+    private long timeout() {
+        return Math.max(ATTEMPT_MIN, Math.min(attemptTimeout, deadline.remaining() / 2));
+    }
+
+    /** Null after a failure. */
+    private List<Reply> attempt(
+            Connection connection, Function<Connection, List<List<String>>> commands)
+            throws InterruptedException {
+        List<List<String>> batch = commands.apply(connection);
+        boolean wasUnknownBefore = wasUnknown;
+        wasUnknown = true;
         try {
-            return sendAtOnce(commands);
-        } finally {
-            cluster.turns.release();
-        }
-    }
-
-    /** The same without the wait for a turn. */
-    Reply sendAtOnce(List<List<String>> commands) throws InterruptedException {
-        long patience = cluster.patience;
-        for (long backoff = BACKOFF_MIN; ; backoff = Math.min(2 * backoff, BACKOFF_MAX)) {
-            List<Node> nodes = cluster.members.nodes();
-            for (int index = 0; index < nodes.size(); index++) {
-                cluster.checkOpen();
-                // A node that hangs must leave time for the next one.
-                long allowed = Math.min(patience, (timeout - began.age()) / 2);
-                try {
-                    int silence = (int) Math.max(allowed, Cluster.PATIENCE_MIN);
-                    return attempt(cluster.borrow(nodes.get(index), silence), commands);
-                } catch (IOException | RejectedException failure) {
-                    failures.put(nodes.get(index), failure);
-                }
-                if (Thread.interrupted()) {
-                    throw new InterruptedException();
-                }
-                cluster.members.prefer(nodes.get((index + 1) % nodes.size()));
-                if (began.age() >= timeout) {
-                    throw error();
+            List<Reply> replies = link.exchange(connection, batch, timeout());
+            wasUnknown = wasUnknownBefore;
+            for (Reply reply : replies) {
+                if (reply.isError() && reply.hasCode(REPEATED)) {
+                    wasUnknown |= reply.hasCode("UNKNOWN");
+                    throw new IOException(reply.text());
                 }
             }
-            if (areAll(RejectedException.class::isInstance)) {
-                throw error();
-            }
-            if (areAll(it -> it instanceof SocketTimeoutException
-                    || it instanceof RejectedException)) {
-                // The nodes may be far away, or delay logins after wrong ones.
-                patience = Math.min(4 * patience, timeout);
-            }
-            Thread.sleep(ThreadLocalRandom.current().nextLong(backoff / 2, backoff));
-        }
-    }
-
-    private Reply attempt(Connection link, List<List<String>> commands) throws IOException {
-        Reply reply = Reply.NIL;
-        try {
-            sent = Moment.now();
-            reply = link.exchange(commands);
-            if (reply.isError("UNKNOWN ", "TRYAGAIN ", "CLUSTERDOWN ", "LOADING ")
-                    && !reply.isError(FINAL_UNKNOWN)) {
-                throw new IOException(reply.text());
-            }
+            link.succeed();
+            return replies;
         } catch (IOException failure) {
-            wasUnknown |= !reply.isError("CLUSTERDOWN ", "LOADING ");
-            cluster.discard(link);
-            throw failure;
+            link.fail(connection, failure);
+            return null;
         }
-        cluster.members.prefer(link.node);
-        boolean mayBeInTransaction = commands.size() > 1 && reply.isError();
-        if (mayBeInTransaction) {
-            link.close();
-        } else {
-            cluster.giveBack(link);
-        }
-        return reply;
-    }
-
-    /** Whether some nodes have failed in this way, and the others are down. */
-    private boolean areAll(Predicate<Exception> test) {
-        List<Exception> running = failures.values().stream().filter(it -> !isDown(it)).toList();
-        return !running.isEmpty() && running.stream().allMatch(test);
-    }
-
-    private WarlockException error() {
-        List<String> reasons = new ArrayList<>();
-        for (Map.Entry<Node, Exception> entry : failures.entrySet()) {
-            Exception failure = entry.getValue();
-            if (failure instanceof RejectedException it && areAll(it.getClass()::isInstance)) {
-                return it;
-            }
-            reasons.add(entry.getKey() + ": " + Objects.toString(failure.getMessage(), "failed"));
-        }
-        return new UnavailableException(String.join("; ", reasons));
     }
 }

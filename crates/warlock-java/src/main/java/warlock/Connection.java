@@ -1,181 +1,271 @@
 package warlock;
 
-import java.io.BufferedInputStream;
 import java.io.IOException;
-import java.io.InputStream;
-import java.io.OutputStream;
-import java.net.InetSocketAddress;
 import java.net.ProtocolException;
-import java.net.Socket;
-import java.net.SocketTimeoutException;
-import java.nio.channels.SocketChannel;
+import java.nio.ByteBuffer;
+import java.nio.channels.SelectionKey;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Deque;
 import java.util.List;
-import java.util.concurrent.Semaphore;
-import java.util.concurrent.TimeUnit;
-import javax.net.ssl.SSLException;
-import javax.net.ssl.SSLParameters;
-import javax.net.ssl.SSLSocket;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 
-/** Speaks RESP2, for one thread at a time. It uses a channel, so an interrupt ends a wait. */
-final class Connection implements AutoCloseable {
-    static final List<String> HELLO = List.of("HELLO", "2", "IDENTIFY", "warlock-java");
+/**
+ * Pipelines the requests of many threads, and has no thread of its own.
+ *
+ * <p>A caller queues its request. Unless another caller is writing, it then writes all that is
+ * queued. One of the waiting callers reads, and wakes each of the others when its replies are
+ * complete. So a caller that is alone wakes no thread.
+ */
+final class Connection {
+    /** The commands of one caller, which wait for their replies. */
+    private static final class Request {
+        final long sent = Clock.steady();
+        final List<Reply> replies = new ArrayList<>();
+        final int count;
+        /** Null once the caller has left. The replies are then dropped. */
+        Thread caller = Thread.currentThread();
+        volatile boolean isAnswered;
 
-    /** An empty send buffer has room for so many bytes, so writing them cannot block. */
-    private static final int PIECE_BYTES = 8 << 10;
+        Request(int count) {
+            this.count = count;
+        }
+    }
 
-    final Node node;
-    final InetSocketAddress target;
-    final Logins.Login login;
-    /** The latest failure of the address before this connection. */
-    final long failureBefore;
-    Moment greeted = Moment.now();
+    final Members.Target target;
 
-    private final SocketChannel channel = SocketChannel.open();
-    private Socket socket = channel.socket();
-    private InputStream input;
-    private int patience;
+    private final Transport transport;
+    private final Consumer<Reply> pushes;
+    private final Resp decoder = new Resp();
+    private final ByteBuffer output = ByteBuffer.allocate(Transport.BUFFER_BYTES).flip();
+    /** When the node last sent bytes, or took some from a full socket. */
+    private volatile long progress = Clock.steady();
+    private volatile Throwable failure;
+    /** Whether the socket is full. The reader then writes the rest. */
+    private volatile boolean isBlocked;
+    private volatile boolean isRetired;
 
-    Connection(Node node, InetSocketAddress target, Logins.Login login, long failureBefore)
-            throws IOException {
-        this.node = node;
+    // The monitor guards these fields.
+    private final Deque<Request> unanswered = new ArrayDeque<>();
+    private final Deque<ByteBuffer> unsent = new ArrayDeque<>();
+    private Thread reader;
+    private boolean isWriting;
+
+    Connection(Members.Target target, Transport transport, Consumer<Reply> pushes) {
         this.target = target;
-        this.login = login;
-        this.failureBefore = failureBefore;
+        this.transport = transport;
+        this.pushes = pushes;
     }
 
-    /** Connects and logs in. Returns the reply to HELLO. */
-    Reply open(String name, int silence) throws IOException {
-        socket.setTcpNoDelay(true);
-        socket.setKeepAlive(true);
-        socket.connect(target, silence);
+    /** Sends the commands in one piece. A node that is silent for the timeout fails all callers. */
+    List<Reply> exchange(List<List<String>> commands, long timeout)
+            throws IOException, InterruptedException {
+        ByteBuffer bytes = Resp.encode(commands);
+        Request request = new Request(commands.size());
         try {
-            if (login.tls() != null) {
-                SSLSocket tls = (SSLSocket) login.tls().getSocketFactory()
-                        .createSocket(socket, node.host(), node.port(), true);
-                SSLParameters parameters = tls.getSSLParameters();
-                parameters.setEndpointIdentificationAlgorithm("HTTPS");
-                tls.setSSLParameters(parameters);
-                socket = tls;
+            enqueue(request, bytes);
+            if (!isBlocked) {
+                write();
             }
-            allow(silence);
-            input = new BufferedInputStream(socket.getInputStream());
-            return logIn(name);
-        } catch (ProtocolException error) {
-            throw new RejectedException(node + ": " + error.getMessage(), error);
-        } catch (SSLException error) {
-            if (error.getCause() instanceof IOException cause && !(cause instanceof SSLException)) {
-                throw cause;
-            } else if (String.valueOf(error.getMessage()).contains("access_denied")) {
-                // A node that has just started gets its certificate in a moment.
-                throw new IOException(
-                        "it has no certificate yet; check that the cluster has TLS", error);
-            }
-            throw new RejectedException("TLS with " + node + " fails; check that the cluster has "
-                    + "TLS, the CA, and the client certificate: " + error.getMessage(), error);
-        }
-    }
-
-    /** Sets the silence that is a failure. */
-    void allow(int silence) throws IOException {
-        patience = silence;
-        socket.setSoTimeout(silence);
-    }
-
-    /**
-     * Sends the commands in one piece. Returns the first error among the replies, which in a
-     * transaction is the cause of the others, or else the last reply.
-     */
-    Reply exchange(List<List<String>> commands) throws IOException {
-        StringBuilder output = new StringBuilder(512);
-        for (List<String> command : commands) {
-            output.append('*').append(command.size()).append("\r\n");
-            for (String word : command) {
-                output.append('$').append(word.length()).append("\r\n").append(word).append("\r\n");
-            }
-        }
-        send(Words.bytes(output.toString()));
-        Reply result = Reply.NIL;
-        for (int count = 0; count < commands.size(); count++) {
-            Reply reply = Reply.read(input, 0);
-            result = result.isError() ? result : reply;
-        }
-        return result;
-    }
-
-    /** The next message, or nil if none begins within the allowed silence. */
-    Reply poll() throws IOException {
-        try {
-            input.mark(1);
-            input.read();
-            input.reset();
-        } catch (SocketTimeoutException silence) {
-            return Reply.NIL;
-        }
-        return Reply.read(input, 0);
-    }
-
-    /** It says no goodbye in TLS, which could block. */
-    @Override
-    public void close() {
-        try {
-            channel.close();
-        } catch (IOException error) {
-            // The descriptor is free all the same.
-        }
-    }
-
-    private Reply logIn(String name) throws IOException {
-        List<String> greeting = new ArrayList<>(HELLO);
-        greeting.addAll(List.of("SETNAME", name));
-        String user = Words.encode(login.user());
-        if (!login.password().isEmpty() || !user.isEmpty() && !login.hasKey()) {
-            String password = Words.encode(login.password());
-            greeting.addAll(List.of("AUTH", user.isEmpty() ? "default" : user, password));
-        }
-        Reply hello = exchange(List.of(greeting));
-        if (hello.isError(Reply.DENIALS)) {
-            String reason = hello.isError("NOAUTH") ? "it needs credentials" : hello.text();
-            throw new RejectedException(node + ": " + reason, new ServerException(hello.text()));
-        } else if (hello.isError("ERR Syntax", "ERR unknown")) {
-            throw new RejectedException(node + " is not a node of Warlock", null);
-        }
-        if (!hello.isError() && !user.isEmpty() && !user.equals(hello.field("user").word())) {
-            throw new RejectedException("the client certificate does not log in the user: check "
-                    + "that the user is on, and that tls-auth-clients-user is CN", null);
-        }
-        return hello;
-    }
-
-    /** A socket has no timeout for writes, so a thread closes it if a long one is stuck. */
-    private void send(byte[] bytes) throws IOException {
-        OutputStream output = socket.getOutputStream();
-        if (bytes.length <= PIECE_BYTES) {
-            output.write(bytes);
-            return;
-        }
-        int pieces = (bytes.length - 1) / PIECE_BYTES + 1;
-        Semaphore written = new Semaphore(0);
-        int silence = patience;
-        Thread guard = Signal.startDaemon("write", () -> {
-            try {
-                for (int piece = 0; piece < pieces; piece++) {
-                    if (!written.tryAcquire(silence, TimeUnit.MILLISECONDS)) {
-                        close();
-                        return;
-                    }
-                }
-            } catch (InterruptedException done) {
-                // The write has ended.
-            }
-        });
-        try {
-            for (int start = 0; start < bytes.length; start += PIECE_BYTES) {
-                output.write(bytes, start, Math.min(PIECE_BYTES, bytes.length - start));
-                written.release();
+            await(request, timeout);
+        } catch (IOException | RuntimeException | Error error) {
+            // After an OutOfMemoryError too, replies may no longer match their requests.
+            close(error);
+            if (!request.isAnswered) {
+                throw error;
             }
         } finally {
-            guard.interrupt();
+            leave(request);
         }
+        return request.replies;
+    }
+
+    /** Receives pushes, or finds that the node has closed the connection while it was idle. */
+    void receive(long timeout) {
+        try {
+            if (becomeReader()) {
+                read(timeout);
+            }
+        } catch (IOException error) {
+            close(error);
+        } catch (RuntimeException | Error error) {
+            close(error);
+            throw error;
+        } finally {
+            leave(null);
+        }
+    }
+
+    /** Ends the current or the next wait of {@link #receive}. */
+    void wakeUp() {
+        transport.wakeUp();
+    }
+
+    long idleTime() {
+        return Clock.steady() - progress;
+    }
+
+    boolean isUsable() {
+        return failure == null && !isRetired;
+    }
+
+    /** Closes the connection once its callers have their replies. */
+    void retire() {
+        isRetired = true;
+        leave(null);
+    }
+
+    void close(Throwable cause) {
+        synchronized (this) {
+            if (failure == null) {
+                failure = cause;
+            }
+            for (Request request : unanswered) {
+                LockSupport.unpark(request.caller);
+            }
+        }
+        transport.close();
+    }
+
+    private synchronized void enqueue(Request request, ByteBuffer bytes) throws IOException {
+        checkOpen();
+        try {
+            unanswered.add(request);
+            unsent.add(bytes);
+        } catch (Error error) {
+            // No other request may follow one that is in only one of the queues.
+            failure = error;
+            throw error;
+        }
+    }
+
+    private void checkOpen() throws IOException {
+        if (failure != null) {
+            throw failure instanceof IOException it ? it : new IOException(failure);
+        }
+    }
+
+    private void await(Request request, long timeout) throws IOException, InterruptedException {
+        while (!request.isAnswered) {
+            checkOpen();
+            Threads.checkInterrupt();
+            long remaining = remaining(request, timeout);
+            if (!becomeReader()) {
+                Threads.park(remaining);
+            } else if (!request.isAnswered) {
+                read(remaining);
+            }
+            if (remaining <= 0 && remaining(request, timeout) <= 0) {
+                throw Transport.silence(timeout);
+            }
+        }
+    }
+
+    private long remaining(Request request, long timeout) {
+        return Math.max(request.sent, progress) + timeout - Clock.steady();
+    }
+
+    private synchronized boolean becomeReader() {
+        if (reader == null) {
+            reader = Thread.currentThread();
+        }
+        return reader == Thread.currentThread();
+    }
+
+    /** Hands the reading over to the caller that will wait longest. */
+    private void leave(Request request) {
+        synchronized (this) {
+            if (request != null) {
+                request.caller = null;
+            }
+            if (reader != null && reader != Thread.currentThread()) {
+                return;
+            }
+            reader = null;
+            for (var others = unanswered.descendingIterator(); others.hasNext(); ) {
+                Thread caller = others.next().caller;
+                if (caller != null) {
+                    LockSupport.unpark(caller);
+                    return;
+                }
+            }
+        }
+        if (isRetired) {
+            close(new IOException("the client has left it"));
+        }
+    }
+
+    private void read(long timeout) throws IOException {
+        int operations = SelectionKey.OP_READ | (isBlocked ? SelectionKey.OP_WRITE : 0);
+        int ready = transport.await(operations, timeout);
+        if (ready != 0) {
+            progress = Clock.steady();
+        }
+        if ((ready & SelectionKey.OP_READ) != 0) {
+            ByteBuffer input = transport.read();
+            for (Reply reply; (reply = decoder.decode(input)) != null; ) {
+                if (reply.isPush()) {
+                    pushes.accept(reply);
+                } else {
+                    LockSupport.unpark(deliver(reply));
+                }
+            }
+        }
+        if ((ready & SelectionKey.OP_WRITE) != 0) {
+            write();
+        }
+    }
+
+    /** Returns the thread to wake, or null. */
+    private synchronized Thread deliver(Reply reply) throws IOException {
+        Request request = unanswered.peek();
+        if (request == null) {
+            throw new ProtocolException("it sent a reply without a request: " + reply);
+        }
+        request.replies.add(reply);
+        if (request.replies.size() < request.count) {
+            return null;
+        }
+        unanswered.remove().isAnswered = true;
+        return request.caller == reader ? null : request.caller;
+    }
+
+    private void write() throws IOException {
+        synchronized (this) {
+            if (isWriting) {
+                return;
+            }
+            isWriting = true;
+            isBlocked = false;
+            fillOutput();
+        }
+        while (transport.write(output)) {
+            synchronized (this) {
+                if (unsent.isEmpty()) {
+                    isWriting = false;
+                    return;
+                }
+                fillOutput();
+            }
+        }
+        synchronized (this) {
+            isWriting = false;
+            isBlocked = true;
+        }
+        transport.wakeUp();
+    }
+
+    private void fillOutput() {
+        output.compact();
+        while (output.hasRemaining() && !unsent.isEmpty()) {
+            ByteBuffer next = unsent.element();
+            int count = Math.min(output.remaining(), next.remaining());
+            output.put(next.array(), next.position(), count);
+            if (!next.position(next.position() + count).hasRemaining()) {
+                unsent.remove();
+            }
+        }
+        output.flip();
     }
 }

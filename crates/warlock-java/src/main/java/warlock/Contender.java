@@ -1,99 +1,156 @@
 package warlock;
 
-import java.util.Collections;
-import java.util.List;
-import java.util.Optional;
+import java.util.concurrent.locks.LockSupport;
 
-/** One acquisition, until it has the lock. */
+/**
+ * What a session knows of one owner: first a waiter, and then a holder.
+ *
+ * <p>Replies and the stream travel on two connections, so news arrives in any order. An owner has
+ * one grant at a time, and tokens grow. So the greatest token that was granted and the greatest
+ * that has ended tell the state. The session's mutex guards it.
+ */
 final class Contender {
-    private final Warlock client;
-    private final LockRequest terms;
-    private final long wait;
-    private final Moment began = Moment.now();
-    private Lock lock;
-    /** Whether the cluster may have the request. */
-    private boolean mayBeKnown;
+    static final String OVERDUE = "it was held for longer than maxHold";
 
-    Contender(Warlock client, LockRequest terms, long wait) {
-        this.client = client;
-        this.terms = terms;
-        this.wait = Math.max(wait, 0);
+    private static final String UNKNOWN_END =
+            "the cluster has ended it while this client was not connected";
+
+    final Session session;
+    final LockRequest request;
+    final String owner;
+    final Signal signal = new Signal();
+
+    /** Whether the cluster may have the request in its queue. */
+    volatile boolean mayBeQueued;
+    /** Whether an attempt without a reply may still be executed, even after the release. */
+    volatile boolean isUncertain;
+    /** Whether the request may be missing from the queue. */
+    volatile boolean mustRepeat = true;
+    /** Whether the application has left, and the session gives back what the owner has. */
+    volatile boolean isAbandoned;
+
+    private final Thread waiter = Thread.currentThread();
+    /** The grant that the application has, or 0 while it waits. */
+    private volatile long token;
+    private long granted;
+    private long ended;
+    /** The log time of the grant, and the own time at which the application got it. */
+    private long grantTime;
+    private long takeTime;
+    private String endReason = UNKNOWN_END;
+    private boolean isRevoked;
+
+    Contender(Session session, LockRequest request, String owner) {
+        this.session = session;
+        this.request = request;
+        this.owner = owner;
     }
 
-    Optional<Lock> acquire() throws InterruptedException {
-        try {
-            while (true) {
-                try {
-                    boolean isAnswered = ask();
-                    if (await()) {
-                        return Optional.of(lock);
-                    } else if (isAnswered && began.age() >= wait && lock.session.isAlive()) {
-                        return Optional.empty();
-                    }
-                } catch (UnavailableException error) {
-                    if (began.age() >= wait) {
-                        throw error;
-                    }
-                }
+    String name() {
+        return request.names.get(0);
+    }
+
+    long token() {
+        return token;
+    }
+
+    /** The token that holds the lock for all that is known, or 0. */
+    long grant() {
+        synchronized (session.mutex) {
+            return granted > ended ? granted : 0;
+        }
+    }
+
+    /** Makes the grant the application's, if there is one. */
+    boolean take() {
+        synchronized (session.mutex) {
+            if (grant() != 0 && session.isAlive()) {
+                takeTime = Clock.now();
+                token = granted;
+                mayBeQueued = false;
             }
-        } finally {
-            if (lock != null && lock.token() == 0) {
-                lock.abandon(mayBeKnown);
+            return token != 0;
+        }
+    }
+
+    boolean isHeld() {
+        synchronized (session.mutex) {
+            if (session.isAlive()) {
+                checkHold();
+            }
+            return signal.outcome() == null;
+        }
+    }
+
+    /** Reports the loss before the cluster frees the lock, however late the grant was heard. */
+    void checkHold() {
+        long hold = request.maxHold;
+        if (token != 0 && hold < Deadline.UNLIMITED
+                && Clock.now() >= Math.min(takeTime, session.ownTime(grantTime)) + hold) {
+            lose(OVERDUE);
+        }
+    }
+
+    /** Why the last grant has ended. */
+    String endReason() {
+        synchronized (session.mutex) {
+            return endReason;
+        }
+    }
+
+    /** Whether the stream has told of an end that was no release. */
+    boolean isRevoked() {
+        synchronized (session.mutex) {
+            return isRevoked;
+        }
+    }
+
+    void onGrant(long newToken, long time) {
+        synchronized (session.mutex) {
+            if (newToken > granted) {
+                granted = newToken;
+                grantTime = time;
+                endThrough(newToken - 1);
+                wake();
             }
         }
     }
 
-    /** False if the session has ended. */
-    private boolean ask() throws InterruptedException {
-        // A waiter whose session is lost has nothing to stop, so it joins the queue again.
-        if (lock == null || !lock.session.isAlive()) {
-            lock = client.session(false).ledger.enter(terms);
-        }
-        Ledger ledger = lock.session.ledger;
-        lock.mustAsk = false;
-        mayBeKnown = true;
-        boolean listens = !ledger.isDeaf();
-        Call call = new Call(client.cluster, client.cluster.timeout);
-        Reply reply = call.send(request(listens));
-        if (listens && reply.isError("NOPERM")) {
-            reply = call.send(request(false));
-            if (!reply.isError()) {
-                ledger.noteDeafness();
+    /** The stream has told why a grant has ended. */
+    void onEnd(long oldToken, String reason, boolean isRelease) {
+        synchronized (session.mutex) {
+            if (token == 0 || token == oldToken) {
+                endReason = reason;
+                isRevoked = token != 0 && !isRelease;
             }
+            endThrough(oldToken);
+            onWithdrawal();
         }
-        if (lock.session.isEndedBy(reply)) {
-            return false;
-        }
-        mayBeKnown = !reply.isNil() || call.wasUnknown;
-        ledger.noteClaim(lock.owner(), reply.checked().integer());
-        return true;
     }
 
-    private List<String> request(boolean listens) {
-        List<String> names = terms.names;
-        List<String> words = Words.wrap(
-                terms.mode, "LOCK.ACQUIRE", names.get(0), lock.owner(), "SESSION", lock.session.id);
-        if (wait > 0) {
-            Collections.addAll(words, "QUEUE", "0");
-        }
-        if (listens) {
-            Collections.addAll(words, "NOTIFY", lock.session.ledger.channel);
-        }
-        if (names.size() > 1) {
-            words.add("ALSO");
-            words.addAll(names.subList(1, names.size()));
-        }
-        return words;
+    void onWithdrawal() {
+        mustRepeat = true;
+        wake();
     }
 
-    /** Waits for news, and returns whether the lock is held. */
-    private boolean await() throws InterruptedException {
-        while (!lock.take()) {
-            if (lock.mustAsk || !lock.session.isAlive() || began.age() >= wait) {
-                return false;
+    /** No grant up to this token holds the lock. */
+    void endThrough(long oldToken) {
+        synchronized (session.mutex) {
+            ended = Math.max(ended, oldToken);
+            if (token != 0 && token <= ended) {
+                lose(endReason);
             }
-            lock.news.await(wait - began.age());
         }
-        return true;
+    }
+
+    void lose(String reason) {
+        signal.announce(reason);
+        wake();
+    }
+
+    private void wake() {
+        if (token == 0 && !isAbandoned && waiter != Thread.currentThread()) {
+            LockSupport.unpark(waiter);
+        }
     }
 }

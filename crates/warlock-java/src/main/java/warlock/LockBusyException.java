@@ -12,15 +12,15 @@ public final class LockBusyException extends WarlockException {
     private final Duration heldFor;
 
     LockBusyException(String name) {
-        super("lock " + Words.quote(name) + " was not free in time", null);
+        super("lock " + Arguments.quote(name) + " was not free in time", null);
         owner = null;
         heldFor = null;
     }
 
     LockBusyException(String name, String owner, long milliseconds) {
         super(String.format(Locale.ROOT, "lock %s is busy: %s has held it for %.3f s",
-                Words.quote(name), Words.quote(owner), milliseconds / 1e3), null);
-        this.owner = Words.decode(owner);
+                Arguments.quote(name), Arguments.quote(owner), milliseconds / 1e3), null);
+        this.owner = Arguments.decode(owner);
         heldFor = Duration.ofMillis(milliseconds);
     }
 

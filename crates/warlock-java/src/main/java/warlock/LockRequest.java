@@ -11,8 +11,8 @@ import java.util.stream.BaseStream;
 import java.util.stream.Stream;
 
 /**
- * What is asked for. It is immutable, so threads can share it and use it again. Each acquisition
- * has an owner of its own, so locks are not reentrant.
+ * Describes a lock. A request is immutable, so threads can share it and use it again. Each
+ * acquisition has an owner of its own, so locks are not reentrant.
  */
 public final class LockRequest {
     private static final int NAMES_MAX = 32;
@@ -35,7 +35,7 @@ public final class LockRequest {
     /** Takes further names under the same token: all of them, or none. */
     public LockRequest also(String... others) {
         Set<String> all = new LinkedHashSet<>(names);
-        Stream.of(others).map(Words::lockName).forEach(all::add);
+        Stream.of(others).map(Arguments::lockName).forEach(all::add);
         require(all.size() <= NAMES_MAX, "a lock has at most 32 names, not " + all.size());
         return new LockRequest(client, List.copyOf(all), mode, label, maxHold);
     }
@@ -53,13 +53,13 @@ public final class LockRequest {
 
     /** Makes the lock count as lost after so long. A tenth of the TTL later, it is freed. */
     public LockRequest maxHold(Duration limit) {
-        require(Moment.span(limit) > 0 && !limit.isNegative(), "the longest hold must be above 0");
-        return new LockRequest(client, names, mode, label, Moment.span(limit));
+        require(Deadline.milliseconds(limit) > 0, "the longest hold must be above 0");
+        return new LockRequest(client, names, mode, label, Deadline.milliseconds(limit));
     }
 
     /** Campaigns in the election of the lock's name. Observers see this text while it is held. */
     public LockRequest candidate(String name) {
-        return new LockRequest(client, names, mode, Words.label("a candidate", name), maxHold);
+        return new LockRequest(client, names, mode, Arguments.label("a candidate", name), maxHold);
     }
 
     /** Waits in the queue without a limit, also through outages. */
@@ -71,9 +71,10 @@ public final class LockRequest {
      * Waits in the queue. With zero, there is one try. An interrupt gives up the position.
      *
      * @throws LockBusyException if the lock is not granted in time; it names the holder
+     * @throws UnavailableException if no node answers within the wait, or else within a second
      */
     public Lock await(Duration wait) throws InterruptedException {
-        Optional<Lock> lock = new Contender(client, this, Moment.span(wait)).acquire();
+        Optional<Lock> lock = new Acquisition(client, this, Deadline.milliseconds(wait)).run();
         if (lock.isEmpty()) {
             throw busy();
         }
@@ -82,7 +83,7 @@ public final class LockRequest {
 
     /** Takes the lock if it is free. */
     public Optional<Lock> tryAcquire() throws InterruptedException {
-        return new Contender(client, this, 0).acquire();
+        return new Acquisition(client, this, 0).run();
     }
 
     /**
@@ -98,18 +99,18 @@ public final class LockRequest {
             lock.close();
             return result;
         } finally {
-            lock.abandon(true);
+            lock.abandon();
         }
     }
 
     /**
-     * Runs work under the lock, and commits its writes together with the release: exactly once, in
-     * one step, and only if the lock is still held. After any exception but the following, nothing
-     * was written.
+     * Runs work under the lock, and commits its writes together with the release: exactly once,
+     * all or none, and only if the lock is still held. After any exception but the following,
+     * nothing was written.
      *
      * @throws OutcomeUnknownException if all writes were executed or none
      * @throws InterruptedException likewise
-     * @throws PartialCommitException if one write has failed, and the others stay
+     * @throws PartialCommitException on the backend `redis`, if a write fails and the others stay
      */
     public <T, E extends Exception> T section(Duration wait, Work<Section, T, E> work)
             throws E, InterruptedException {
@@ -123,17 +124,26 @@ public final class LockRequest {
         });
     }
 
-    private LockRequest inMode(String... words) {
+    boolean isShared() {
+        return mode.contains("SHARED");
+    }
+
+    boolean hasSeveralPermits() {
+        return mode.contains("PERMITS") && !mode.contains("1");
+    }
+
+    private LockRequest inMode(String... arguments) {
         require(mode.isEmpty(), "a lock is either shared or has permits: give only one of them");
-        return new LockRequest(client, names, List.of(words), label, maxHold);
+        return new LockRequest(client, names, List.of(arguments), label, maxHold);
     }
 
     private LockBusyException busy() throws InterruptedException {
+        Deadline deadline = Deadline.after(Call.ATTEMPT_MIN);
         try {
             for (String name : names) {
-                Reply holder = client.holderOf(name, client.cluster.farewell());
+                Reply holder = client.holderOf(name, deadline);
                 if (!holder.isNil()) {
-                    String owner = holder.field("owner").word();
+                    String owner = holder.field("owner").raw();
                     return new LockBusyException(name, owner, holder.field("age").integer());
                 }
             }

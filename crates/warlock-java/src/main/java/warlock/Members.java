@@ -5,85 +5,85 @@ import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.UnknownHostException;
 import java.util.ArrayList;
-import java.util.Collections;
-import java.util.Comparator;
-import java.util.HashMap;
 import java.util.LinkedHashMap;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
 
-/** The nodes of one cluster, and the choice among them. */
+/** The nodes of one cluster, and the last known addresses of their names. */
 final class Members {
-    private static final int SUSPECTS_MAX = 64;
+    private static final int ADDRESSES_MAX = 64;
+
+    /** One address of a node. The address is null while the node's name has none. */
+    record Target(Node node, InetSocketAddress address) {}
 
     private final List<Node> given;
     private final boolean discovers;
-    private final Map<InetSocketAddress, Long> failures = new HashMap<>();
+    private final Map<Node, Cached<List<Target>>> names = new LinkedHashMap<>();
     private Map<Long, Node> learned = Map.of();
-    private Node preferred;
     private String clusterId;
     private long view;
-    private long failureCount;
 
     Members(List<Node> given, boolean discovers) {
         this.given = given;
         this.discovers = discovers;
+        updateNames();
     }
 
-    /** All nodes, in the order in which to try them. */
-    synchronized List<Node> nodes() {
-        Set<Node> unique = new LinkedHashSet<>(given);
-        unique.addAll(learned.values());
-        List<Node> nodes = new ArrayList<>(unique);
-        Collections.rotate(nodes, -Math.max(0, nodes.indexOf(preferred)));
-        return nodes;
-    }
-
-    synchronized void prefer(Node node) {
-        preferred = node;
-    }
-
-    /** Makes an address the last choice among those of its name. */
-    synchronized void suspect(InetSocketAddress target) {
-        if (failures.size() >= SUSPECTS_MAX) {
-            failures.clear();
-        }
-        failures.put(target, ++failureCount);
-    }
-
-    /** The number of the latest failure of an address, or 0. */
-    synchronized long lastFailure(InetSocketAddress target) {
-        return failures.getOrDefault(target, 0L);
-    }
-
-    /** The addresses of a node's name, the least suspect first. */
-    List<InetSocketAddress> targets(Node node) throws UnknownHostException {
-        List<InetSocketAddress> targets = new ArrayList<>();
-        for (InetAddress address : InetAddress.getAllByName(node.host())) {
-            targets.add(new InetSocketAddress(address, node.port()));
-        }
-        synchronized (this) {
-            targets.sort(Comparator.comparingLong(this::lastFailure));
-        }
+    synchronized List<Target> targets() {
+        List<Target> targets = new ArrayList<>();
+        names.values().forEach(it -> targets.addAll(it.value()));
         return targets;
     }
 
-    /** Whether a connection is one to the node, at an address that has not failed since. */
-    boolean leadsTo(Connection link, Node node) {
-        return link.node.equals(node) && lastFailure(link.target) <= link.failureBefore;
+    /** The target itself while it is listed, or else one that replaces it. */
+    Target current(Target target) {
+        List<Target> targets = targets();
+        return targets.contains(target) ? target : targets.stream()
+                .filter(it -> target != null && it.node.equals(target.node))
+                .findFirst().orElse(targets.get(0));
     }
 
-    /** Checks that a node is of the cluster that answered first, and learns its voters. */
-    synchronized void admit(Connection link, Reply hello) throws IOException {
-        String id = hello.field("cluster_id").word();
-        if (id.isEmpty()) {
-            throw new IOException(hello.isError() ? hello.text() : "it has not joined a cluster");
+    Target after(Target target) {
+        List<Target> targets = targets();
+        return targets.get((targets.indexOf(target) + 1) % targets.size());
+    }
+
+    /** Looks the name up again in the background, and waits only if it has no address yet. */
+    Target resolve(Target target) throws IOException, InterruptedException {
+        Cached<List<Target>> name;
+        synchronized (this) {
+            name = names.get(target.node);
         }
+        if (name == null) {
+            throw new UnknownHostException("it has left the cluster");
+        } else if (target.address != null) {
+            if (!target.node.isNumeric()) {
+                name.refresh();
+            }
+            return target;
+        }
+        name.awaitRefresh();
+        Target first = name.value().get(0);
+        if (first.address == null) {
+            throw new UnknownHostException(name.failure() == null
+                    ? "no name server has answered yet" : name.failure().getMessage());
+        }
+        return first;
+    }
+
+    /**
+     * Checks that a node is of the cluster that answered first, and learns its voters.
+     *
+     * @param exposesPassword whether the login sends a password without TLS
+     */
+    synchronized void admit(Node source, Reply hello, boolean exposesPassword) {
+        String id = hello.field("cluster_id").raw();
         if (clusterId != null && !clusterId.equals(id)) {
-            throw new RejectedException(link.node + " belongs to another cluster than the node "
+            throw new RejectedException(source + " belongs to another cluster than the node "
                     + "that answered first; if the cluster was replaced or restored, create a new "
                     + "client", null);
         }
@@ -91,24 +91,66 @@ final class Members {
         // A node that is cut off still names the members of its time.
         if (discovers && hello.field("view").integer() >= view) {
             Map<Long, Node> found = new LinkedHashMap<>();
-            List<Reply> voters = hello.field("voters").list();
-            for (int index = 0; index + 1 < voters.size(); index += 2) {
-                long voter = voters.get(index).integer();
-                Node.parse(voters.get(index + 1).word()).filter(it -> isUsable(it, link))
+            Reply voters = hello.field("voters");
+            for (int index = 0; index < voters.list().size(); index += 2) {
+                long voter = voters.at(index).integer();
+                Node.parse(voters.at(index + 1).raw())
+                        .filter(it -> isUsable(it, source, exposesPassword))
                         .or(() -> Optional.ofNullable(learned.get(voter)))
                         .ifPresent(it -> found.put(voter, it));
             }
             view = hello.field("view").integer();
             learned = found;
+            updateNames();
         }
     }
 
-    private static boolean isUsable(Node node, Connection source) {
+    private void updateNames() {
+        List<Node> nodes = Stream.concat(given.stream(), learned.values().stream()).toList();
+        names.keySet().retainAll(nodes);
+        nodes.forEach(node -> names.computeIfAbsent(node, Members::follow));
+    }
+
+    /** Begins the first look-up at once, so the addresses are known before an outage. */
+    private static Cached<List<Target>> follow(Node node) {
+        var isFirst = new AtomicBoolean(true);
+        Cached.Source<List<Target>> lookUp = () -> Stream.of(isFirst.getAndSet(false)
+                        ? InetAddress.getAllByName(node.host()) : lookUpAgain(node.host()))
+                .limit(ADDRESSES_MAX)
+                .map(it -> new Target(node, new InetSocketAddress(it, node.port()))).toList();
+        if (node.isNumeric()) {
+            var address = new InetSocketAddress(node.host(), node.port());
+            return new Cached<>(
+                    List.of(new Target(node, address.isUnresolved() ? null : address)), lookUp);
+        }
+        var name = new Cached<>(List.of(new Target(node, null)), lookUp);
+        name.refresh();
+        return name;
+    }
+
+    /**
+     * The JVM remembers an answer for 30 s, in which a node that has moved would cost all locks.
+     * Its cache tells upper from lower case and name servers do not, so the case is random.
+     */
+    private static InetAddress[] lookUpAgain(String host) throws UnknownHostException {
+        StringBuilder spelling = new StringBuilder();
+        for (char letter : host.toCharArray()) {
+            boolean isUpper = ThreadLocalRandom.current().nextBoolean();
+            spelling.append(isUpper ? Character.toUpperCase(letter) : letter);
+        }
+        try {
+            return InetAddress.getAllByName(spelling.toString());
+        } catch (UnknownHostException error) {
+            // With musl, the case matters in the hosts file.
+            return InetAddress.getAllByName(host);
+        }
+    }
+
+    private static boolean isUsable(Node node, Node source, boolean exposesPassword) {
         if (node.isLoopback() || node.isUnspecified()) {
-            return node.isLoopback() && source.node.isLoopback();
+            return node.isLoopback() && source.isLoopback();
         }
         // A password that was given for loopback, perhaps for a tunnel, leaves it only under TLS.
-        Logins.Login login = source.login;
-        return !source.node.isLoopback() || login.password().isEmpty() || login.tls() != null;
+        return !source.isLoopback() || !exposesPassword;
     }
 }

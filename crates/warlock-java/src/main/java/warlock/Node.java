@@ -8,6 +8,8 @@ import java.util.regex.Pattern;
 record Node(String host, int port) {
     private static final Pattern ADDRESS =
             Pattern.compile("(?:\\[([\\w:.%]+)]|([\\w.-]+)):([1-9]\\d{0,4})");
+    private static final Pattern NUMERIC =
+            Pattern.compile(".*:.*|((25[0-5]|2[0-4]\\d|1?\\d?\\d)(\\.(?!$)|$)){4}");
 
     /** Empty for anything but host:port. */
     static Optional<Node> parse(String address) {
@@ -17,6 +19,11 @@ record Node(String host, int port) {
         }
         String host = parts.group(parts.group(1) == null ? 2 : 1);
         return Optional.of(new Node(host, Integer.parseInt(parts.group(3))));
+    }
+
+    /** Whether the host is an IP address, which needs no name server. */
+    boolean isNumeric() {
+        return NUMERIC.matcher(host).matches();
     }
 
     boolean isLoopback() {

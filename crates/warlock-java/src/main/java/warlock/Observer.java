@@ -2,13 +2,13 @@ package warlock;
 
 import java.util.Optional;
 
-/** Follows an election, for one thread. It asks four times a second while `next` waits. */
+/** Follows an election, for one thread. While `next` waits, it reads four times a second. */
 public final class Observer {
-    private static final long ASK_EVERY = 250;
+    private static final long INTERVAL = 250;
 
     private final Warlock client;
     private final String election;
-    private Optional<Leader> told;
+    private Optional<Leader> reported;
 
     Observer(Warlock client, String election) {
         this.client = client;
@@ -18,11 +18,11 @@ public final class Observer {
     /** Returns the leader or nobody: the first time at once, and later after a change. */
     public Optional<Leader> next() throws InterruptedException {
         Optional<Leader> leader = client.leader(election);
-        while (leader.equals(told)) {
-            Thread.sleep(ASK_EVERY);
+        while (leader.equals(reported)) {
+            Thread.sleep(INTERVAL);
             leader = client.leader(election);
         }
-        told = leader;
+        reported = leader;
         return leader;
     }
 }

@@ -1,7 +1,6 @@
 package warlock;
 
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -10,15 +9,20 @@ import java.util.concurrent.CompletionStage;
 /** Collects the writes under a lock, which are committed together with the release. */
 public final class Section {
     private final Lock lock;
+    private final Session session;
+    private final LockRequest request;
     private final List<List<String>> writes = new ArrayList<>();
-    /** The arguments of all writes, and the keys of the first `resolved`. */
-    private final Set<String> words = new HashSet<>();
-    private final Set<String> keys = new HashSet<>();
+    /** Under a semaphore, the cluster refuses a write to a key of these. */
+    private final Set<List<String>> reads = new HashSet<>();
+    /** The keys of the first `resolved` writes, and whether one concerns keys it does not name. */
+    private final Set<String> writtenKeys = new HashSet<>();
+    private boolean writesUnnamedKeys;
     private int resolved;
-    private boolean writesAll;
 
     Section(Lock lock) {
         this.lock = lock;
+        session = lock.session;
+        request = lock.contender.request;
     }
 
     /** The fencing token of the section's lock. */
@@ -43,89 +47,99 @@ public final class Section {
      * @throws IllegalStateException for a key with a collected write, which it would not see
      */
     public Reply read(String command, Object... arguments) throws InterruptedException {
-        List<String> read = Words.command(command, arguments);
-        if (!Words.isRead(read)) {
+        List<String> read = Arguments.command(command, arguments);
+        if (!session.client.isRead(read)) {
             throw new IllegalArgumentException(command + " may change data: pass it to write");
         }
-        if (missesWrite(read)) {
-            throw new IllegalStateException(
-                    command + " would not see a collected write: read before you write");
+        synchronized (this) {
+            if (missesWrite(read)) {
+                throw new IllegalStateException(
+                        command + " would not see a collected write: read before you write");
+            } else if (request.hasSeveralPermits()) {
+                reads.add(read);
+            }
         }
         return lock.execute(read);
     }
 
-    /** Collects a command for the commit. */
+    /**
+     * Collects a command for the commit.
+     *
+     * @throws IllegalStateException under a shared lock
+     */
     public synchronized void write(String command, Object... arguments) {
         lock.check();
-        List<String> write = Words.command(command, arguments);
-        writes.add(write);
-        words.addAll(argumentsOf(write));
-        writesAll |= Words.isOnAllKeys(write);
-    }
-
-    /** Frees the lock in every case. */
-    void commit() throws InterruptedException {
-        lock.beginRelease(Signal.RELEASED);
-        boolean isFreed = false;
-        try {
-            lock.checkNotLost();
-            List<List<String>> commands = transaction();
-            List<Reply> replies = lock.session.client.lanes.call(commands).checked().list();
-            if (replies.size() != commands.size() - 2) {
-                throw new OutcomeUnknownException("the number of replies is wrong");
-            }
-            Reply release = replies.get(replies.size() - 1);
-            isFreed = !release.isError() || release.isError("FENCED");
-            if (release.isError("FENCED")) {
-                throw lock.revoked();
-            }
-            for (int index = 0; index < replies.size() - 1; index++) {
-                if (replies.get(index).isError()) {
-                    ServerException cause = new ServerException(replies.get(index).text());
-                    throw new PartialCommitException(index + 1, cause);
-                }
-            }
-        } finally {
-            lock.giveUp(lock.session.cluster.patience, !isFreed);
+        if (request.isShared()) {
+            throw new IllegalStateException("a section under a shared lock cannot write, because "
+                    + "other holders read at the same time: take the lock without shared()");
         }
+        writes.add(Arguments.command(command, arguments));
     }
 
     synchronized boolean hasWrites() {
         return !writes.isEmpty();
     }
 
-    private synchronized List<List<String>> transaction() {
-        List<List<String>> commands = new ArrayList<>(List.of(List.of("MULTI")));
-        writes.forEach(it -> commands.add(lock.guard(it)));
-        commands.add(List.of("LOCK.RELEASE", lock.claim().name(), Long.toString(lock.token())));
-        commands.add(List.of("EXEC"));
-        return commands;
+    /** Frees the lock in every case. */
+    void commit() throws InterruptedException {
+        lock.beginRelease(Signal.RELEASED);
+        try {
+            lock.checkNotLost();
+            List<String> steps = steps();
+            Reply reply = session.client.serials.call(session, (serial, lowest) -> Arguments.join(
+                    "LOCK.COMMIT", session.id, serial, lowest, lock.contender.name(), token(),
+                    steps));
+            if (reply.hasCode("NOSESSION")) {
+                session.check();
+            }
+            conclude(reply.checked());
+        } finally {
+            lock.finishRelease(session.cluster.attemptTimeout);
+        }
     }
 
-    private synchronized boolean missesWrite(List<String> read) throws InterruptedException {
-        if (hasWrites() && (writesAll || Words.isOnAllKeys(read))) {
-            return true;
+    private void conclude(Reply reply) throws InterruptedException {
+        String outcome = reply.at(0).raw();
+        int number = (int) reply.at(1).integer();
+        RuntimeException failure = switch (outcome) {
+            case "COMMITTED" -> null;
+            case "ABORTED" -> new ServerException(reply.at(2).text(), number);
+            case "PARTIAL" -> new PartialCommitException(
+                    number, new ServerException(reply.at(2).at(number - 1).text()));
+            case "FENCED" -> {
+                session.stream.catchUp(Deadline.after(session.cluster.closeTimeout()));
+                yield lock.loss(lock.contender.endReason());
+            }
+            default -> throw new OutcomeUnknownException("the commit has the reply " + reply);
+        };
+        lock.contender.endThrough(token());
+        if (failure != null) {
+            throw failure;
         }
-        if (Collections.disjoint(words, argumentsOf(read))) {
+    }
+
+    private synchronized List<String> steps() {
+        List<String> steps = new ArrayList<>();
+        writes.forEach(it -> steps.addAll(Arguments.join("WRITE", it.size(), it)));
+        reads.forEach(it -> steps.addAll(Arguments.join("READ", it.size(), it)));
+        return steps;
+    }
+
+    private boolean missesWrite(List<String> read) throws InterruptedException {
+        if (writes.isEmpty()) {
             return false;
         }
-        for (; resolved < writes.size(); resolved++) {
-            keys.addAll(keysOf(writes.get(resolved)));
+        lock.check();
+        List<List<String>> queries = new ArrayList<>(List.of(read));
+        queries.addAll(writes.subList(resolved, writes.size()));
+        queries.replaceAll(it -> Arguments.join("LOCK.GETKEYS", it));
+        List<Reply> keys = session.cluster.call(session.cluster.deadline()).sendAll(it -> queries);
+        for (Reply written : keys.subList(1, keys.size())) {
+            writesUnnamedKeys |= written.checked().isNil();
+            written.list().forEach(it -> writtenKeys.add(it.raw()));
         }
-        return !Collections.disjoint(keys, keysOf(read));
-    }
-
-    /** All its arguments if the cluster does not tell. */
-    private List<String> keysOf(List<String> command) throws InterruptedException {
-        String[] question = Words.wrap(command, "COMMAND", "GETKEYS").toArray(new String[0]);
-        Reply reply = lock.session.cluster.ask(question);
-        if (reply.isError() && !reply.isError("ERR The command has no key")) {
-            return argumentsOf(command);
-        }
-        return reply.list().stream().map(Reply::word).toList();
-    }
-
-    private static List<String> argumentsOf(List<String> command) {
-        return command.subList(1, command.size());
+        resolved = writes.size();
+        return writesUnnamedKeys || keys.get(0).checked().isNil()
+                || keys.get(0).list().stream().anyMatch(it -> writtenKeys.contains(it.raw()));
     }
 }

@@ -7,34 +7,41 @@ import java.util.concurrent.TimeUnit;
 
 /** Keeps all locks and session keys of a client alive with one renewal. */
 public final class Session {
-    private static final long LOOK_EVERY = 100;
-    /** Usually the session has ended before, and this is not the reason that counts. */
-    private static final String STOPPED = "a thread of the session was interrupted";
-
-    /** Guards the state of the session, of its ledger and of its locks. */
-    final Object mutex = new Object();
-    final Warlock client;
-    final Cluster cluster;
-    final String id;
-    final Ledger ledger;
-
-    private final Signal signal = new Signal();
-    private final List<Thread> threads = new ArrayList<>();
-    /** When the last confirmed renewal was sent. */
-    private volatile Moment renewed;
-    private Moment used = Moment.now();
-    private boolean isKept;
+    /** Timers stop while the machine sleeps, so the threads read the clock this often. */
+    static final long CHECK_INTERVAL = 100;
 
     private interface Job {
         void run() throws InterruptedException;
     }
 
-    Session(Warlock client, String id, Moment sent) {
+    /** Guards the state of the session and of its contenders. */
+    final Object mutex = new Object();
+    final Warlock client;
+    final Cluster cluster;
+    final long id;
+    final Releaser releaser;
+    final Contenders contenders;
+    final SessionStream stream;
+
+    private final Signal signal = new Signal();
+    private final List<Thread> threads = new ArrayList<>();
+    /** When the last confirmed renewal was sent. Nothing relies on the session before the first. */
+    private volatile long renewed = Clock.now() + Deadline.UNLIMITED;
+    /** The log time in the reply to that renewal. */
+    private long logTime;
+    private long used = Clock.steady();
+    private boolean isKept;
+    private boolean hasEnded;
+    /** What has ended one of the threads. */
+    private volatile Throwable crash;
+
+    Session(Warlock client, long id) {
         this.client = client;
         this.id = id;
         cluster = client.cluster;
-        renewed = sent;
-        ledger = new Ledger(this);
+        releaser = new Releaser(this);
+        contenders = new Contenders(this, releaser);
+        stream = new SessionStream(this);
     }
 
     /**
@@ -44,8 +51,9 @@ public final class Session {
      */
     public void set(String key, String value) throws InterruptedException {
         check();
-        Reply reply = client.lanes.call(List.of(Words.command("SET", key, value, "SESSION", id)));
-        if (isEndedBy(reply)) {
+        List<String> command = Arguments.command("SET", key, value, "SESSION", id);
+        Reply reply = client.serials.execute(this, command);
+        if (endIfOver(reply)) {
             check();
         }
         reply.checked();
@@ -54,8 +62,10 @@ public final class Session {
     /** Whether it lasts. This reads the clock, so it is right at once after a pause. */
     public boolean isAlive() {
         synchronized (mutex) {
-            if (renewed.ageWithSleep() >= client.ttl - grace()) {
-                end("the session could not be renewed in time");
+            if (!hasEnded && crash != null) {
+                end("a thread of the session has failed: " + crash);
+            } else if (!hasEnded && untilLoss() <= 0) {
+                end("the session could not be renewed in time: " + stream.describeFailure());
             }
             return signal.outcome() == null;
         }
@@ -67,20 +77,37 @@ public final class Session {
         return signal.stage();
     }
 
-    /**
-     * The end of the TTL that is not relied on. Half of it covers clocks of different rates, and
-     * the rest is for holders to stop.
-     */
-    long grace() {
-        return client.ttl / 10;
+    long untilRenewal() {
+        return renewed + client.ttl / 3 - Clock.now();
+    }
+
+    long untilLoss() {
+        return renewed + client.ttl - grace() - Clock.now();
+    }
+
+    /** A time on the own clock that is not after the log time. The caller holds the mutex. */
+    long ownTime(long time) {
+        return renewed + time - logTime;
+    }
+
+    /** A late reply revives nothing. The caller holds the mutex. */
+    void onRenewal(long sent, long time) {
+        if (isAlive()) {
+            renewed = sent;
+            logTime = time;
+        }
     }
 
     List<Thread> start() {
         synchronized (mutex) {
-            start("renew", this::keep);
-            start("watch", this::watch);
-            start("listen", ledger::listen);
-            start("audit", ledger::audit);
+            try {
+                start("renew", stream::run, stream::close);
+                start("timer", this::checkTimes, () -> {});
+                start("release", releaser::run, this::closeInCluster);
+            } catch (Error error) {
+                crash = error;
+                throw error;
+            }
             return List.copyOf(threads);
         }
     }
@@ -88,96 +115,89 @@ public final class Session {
     /** Delays its end for being idle, with `keep` for ever. Returns whether it lasts. */
     boolean use(boolean keep) {
         synchronized (mutex) {
-            used = Moment.now();
+            used = Clock.steady();
             isKept |= keep;
             return isAlive();
         }
     }
 
+    /** If memory runs out in this method, the next call completes it. */
     void end(String reason) {
         synchronized (mutex) {
-            if (signal.outcome() == null) {
-                signal.set(reason, true);
-                ledger.requests.values().forEach(it -> it.lose(reason));
+            if (!hasEnded) {
+                signal.announce(reason);
+                contenders.loseAll(signal.outcome());
+                mutex.notifyAll();
                 threads.forEach(Thread::interrupt);
+                hasEnded = true;
             }
         }
     }
 
-    boolean isEndedBy(Reply reply) {
-        boolean hasEnded = reply.isError("NOSESSION");
-        if (hasEnded) {
+    boolean endIfOver(Reply reply) {
+        boolean isOver = reply.hasCode("NOSESSION");
+        if (isOver) {
             end("the session has expired or was closed");
         }
-        return hasEnded;
+        return isOver;
     }
 
-    private void check() {
+    void check() {
         if (!isAlive()) {
             throw new LockLostException("the session is lost: " + signal.outcome());
         }
     }
 
-    private void start(String name, Job job) {
-        threads.add(Signal.startDaemon(name, () -> {
+    /**
+     * The end of the TTL that is not relied on. Half of it covers clocks of different rates, and
+     * the rest is for holders to stop.
+     */
+    private long grace() {
+        return client.ttl / 10;
+    }
+
+    /** However the job ends, the session ends with it. */
+    private void start(String name, Job job, Job cleanUp) {
+        threads.add(Threads.startDaemon(name, () -> {
             try {
                 job.run();
-            } catch (InterruptedException | IllegalStateException ended) {
-                end(STOPPED);
+            } catch (Throwable error) {
+                crash = error;
+            }
+            for (long pause = 0; ; pause = CHECK_INTERVAL) {
+                try {
+                    Thread.sleep(pause);
+                    end("a thread of the session has failed: " + crash);
+                    cleanUp.run();
+                    return;
+                } catch (Throwable error) {
+                    // The end has interrupted this thread, or the heap is still full.
+                }
             }
         }));
     }
 
-    /** Renews the session while it lasts, and then closes it. It waits for no other call. */
-    private void keep() throws InterruptedException {
-        try {
-            while (isAlive()) {
-                long left = client.ttl / 3 - renewed.ageWithSleep();
-                Thread.sleep(left > 0 ? Math.min(left, LOOK_EVERY) : renew() ? 0 : client.ttl / 8);
-            }
-        } catch (InterruptedException ended) {
-            end(STOPPED);
-        }
-        Thread.interrupted();
-        // Holders that were told of the loss have time to stop.
-        client.closing.await(grace(), TimeUnit.MILLISECONDS);
-        try {
-            new Call(cluster, cluster.farewell()).sendAtOnce(List.of(List.of("SESSION.CLOSE", id)));
-        } catch (WarlockException error) {
-            // The session ends with its TTL.
-        }
-    }
-
-    private boolean renew() throws InterruptedException {
-        Call call = new Call(cluster, client.ttl - grace() - renewed.age());
-        try {
-            Reply reply = call.sendAtOnce(List.of(List.of("SESSION.RENEW", id)));
-            synchronized (mutex) {
-                if (isEndedBy(reply) || reply.isError() || !isAlive()) {
-                    return false;
-                }
-                renewed = call.sent;
-                return true;
-            }
-        } catch (WarlockException error) {
-            return false;
-        }
-    }
-
-    /** Reads the clock for the holders. It never waits for the network. */
-    private void watch() throws InterruptedException {
+    /** Reads the clock for the holders, and never waits for the network. */
+    private void checkTimes() throws InterruptedException {
         while (isAlive()) {
-            Thread.sleep(Math.min(LOOK_EVERY, grace() / 4));
+            Thread.sleep(Math.min(CHECK_INTERVAL, grace() / 4));
             synchronized (mutex) {
-                for (Lock lock : List.copyOf(ledger.requests.values())) {
-                    if (lock.mustBeFreed()) {
-                        ledger.retire(lock, true);
-                    }
-                }
-                if (!isKept && ledger.requests.isEmpty() && used.age() > client.idleMax) {
+                contenders.checkHolds();
+                if (!isKept && contenders.size() == 0 && Clock.steady() - used > client.idleMax) {
                     end("the session held nothing");
                 }
             }
+        }
+    }
+
+    private void closeInCluster() throws InterruptedException {
+        // Holders that were told of the loss have time to stop.
+        client.closing.await(grace(), TimeUnit.MILLISECONDS);
+        try {
+            cluster.call(Deadline.after(cluster.closeTimeout()))
+                    .send(Arguments.join("SESSION.CLOSE", id));
+        } catch (WarlockException | IllegalStateException error) {
+            // The session ends with its TTL.
         }
     }
 }

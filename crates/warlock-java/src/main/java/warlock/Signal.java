@@ -4,20 +4,14 @@ import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
-/** Tells the application of the end of a lock or a session. */
+/** Tells the application of the end of a lock or a session. Only the first outcome counts. */
 final class Signal {
     /** The outcome of a lock that has lasted. */
     static final String RELEASED = "it was released";
 
     private CompletableFuture<String> future;
     private volatile String outcome;
-
-    static Thread startDaemon(String name, Runnable job) {
-        Thread thread = new Thread(null, job, "warlock-" + name, 0, false);
-        thread.setDaemon(true);
-        thread.start();
-        return thread;
-    }
+    private boolean isAnnounced;
 
     /** Null until it is set. */
     String outcome() {
@@ -34,15 +28,24 @@ final class Signal {
         return future.minimalCompletionStage();
     }
 
-    /** Only the first outcome counts. Without `announces`, the caller must call `deliver`. */
-    synchronized void set(String reason, boolean announces) {
+    /** The caller must then call {@link #deliver}. */
+    synchronized void set(String reason) {
         if (outcome == null) {
             outcome = reason;
-            if (announces && future != null) {
-                // The application's callbacks must delay neither a renewal nor another signal.
-                startDaemon("loss", this::deliver);
-            }
+            isAnnounced = true;
         }
+    }
+
+    /** Delivers in a new thread: callbacks must delay neither a renewal nor another signal. */
+    synchronized void announce(String reason) {
+        if (outcome == null) {
+            outcome = reason;
+        }
+        // If the thread cannot start, the next call tries again.
+        if (!isAnnounced && future != null) {
+            Threads.startDaemon("loss", this::deliver);
+        }
+        isAnnounced = true;
     }
 
     /** Runs the application's callbacks in this thread, unless another thread does. */

@@ -7,10 +7,13 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -20,20 +23,22 @@ import javax.net.ssl.SSLContext;
 public final class Warlock implements AutoCloseable {
     final long ttl;
     final Cluster cluster;
-    final Lanes lanes;
+    final Serials serials;
     final CountDownLatch closing = new CountDownLatch(1);
     /** The time after which a session that holds nothing ends, and its threads with it. */
     volatile long idleMax = 60_000;
 
-    private final Semaphore opening = new Semaphore(1);
+    private final ReentrantLock opening = new ReentrantLock();
     /** Also guards the start of a session against the closing of the client. */
     private final List<Thread> threads = new ArrayList<>();
     private volatile Session current;
+    /** The names of the commands that only read. The first session fetches them. */
+    private volatile Set<String> readCommands;
 
     Warlock(Cluster cluster, long ttl) {
         this.cluster = cluster;
         this.ttl = ttl;
-        lanes = new Lanes(cluster);
+        serials = new Serials(cluster);
     }
 
     /** Begins the settings of a client. Each address is {@code host:port}. */
@@ -43,8 +48,8 @@ public final class Warlock implements AutoCloseable {
 
     /** Describes an exclusive lock. Nothing is sent yet. */
     public LockRequest lock(String name) {
-        List<String> names = List.of(Words.lockName(name));
-        return new LockRequest(this, names, List.of(), cluster.name, Long.MAX_VALUE);
+        List<String> names = List.of(Arguments.lockName(name));
+        return new LockRequest(this, names, List.of(), cluster.clientName, Deadline.UNLIMITED);
     }
 
     /**
@@ -52,16 +57,16 @@ public final class Warlock implements AutoCloseable {
      * After its loss, the next call opens another.
      */
     public Session session() throws InterruptedException {
-        return session(true);
+        return session(true, cluster.deadline());
     }
 
     /** Who leads an election now. See {@link LockRequest#candidate}. */
     public Optional<Leader> leader(String election) throws InterruptedException {
-        Reply holder = holderOf(Words.lockName(election), cluster.timeout);
+        Reply holder = holderOf(Arguments.lockName(election), cluster.deadline());
         if (holder.isNil()) {
             return Optional.empty();
         }
-        String candidate = Words.decode(holder.field("owner").word()).replaceFirst("#[^#]*$", "");
+        String candidate = holder.field("owner").text().replaceFirst("#[^#]*$", "");
         return Optional.of(new Leader(candidate, holder.field("token").integer()));
     }
 
@@ -86,59 +91,73 @@ public final class Warlock implements AutoCloseable {
         }
         boolean isInterrupted = Thread.interrupted();
         try {
+            Deadline deadline = Deadline.after(2 * cluster.closeTimeout());
             for (Thread thread : running) {
-                thread.join(2 * cluster.farewell());
+                thread.join(deadline.remaining() + 1);
             }
-            lanes.spendIdle();
-            lanes.settle(cluster.patience);
         } catch (InterruptedException error) {
             isInterrupted = true;
-        } catch (WarlockException | IllegalStateException error) {
-            // The lanes end with their TTL.
         } finally {
-            cluster.close();
+            cluster.link.close();
             if (isInterrupted) {
                 Thread.currentThread().interrupt();
             }
         }
     }
 
+    /** Whether the cluster knows the command as one that only reads. */
+    boolean isRead(List<String> command) {
+        return readCommands.contains(command.get(0).toLowerCase(Locale.ROOT));
+    }
+
     /** The oldest holder of a lock, or nil. */
-    Reply holderOf(String name, long timeout) throws InterruptedException {
-        List<String> question = List.of("LOCK.QUEUE", name, "LIMIT", "0", "1");
-        List<Reply> holders = new Call(cluster, timeout).send(question).checked()
-                .field("holders").list();
-        return holders.isEmpty() ? Reply.NIL : holders.get(0);
+    Reply holderOf(String name, Deadline deadline) throws InterruptedException {
+        List<String> query = List.of("LOCK.QUEUE", name, "LIMIT", "0", "1");
+        return cluster.call(deadline).send(query).checked().field("holders").at(0);
     }
 
-    Session session(boolean keep) throws InterruptedException {
-        Moment began = Moment.now();
-        opening.acquire();
-        try {
-            while (closing.getCount() > 0) {
-                if (current != null && current.use(keep)) {
-                    return current;
-                } else if (began.age() > cluster.timeout) {
-                    throw new UnavailableException("no session was opened in time");
-                }
-                open();
+    Session session(boolean keep, Deadline deadline) throws InterruptedException {
+        for (boolean isFirst = true; closing.getCount() > 0; isFirst = false) {
+            Session session = current;
+            if (session != null && session.use(keep)) {
+                return session;
+            } else if (!isFirst && deadline.hasPassed()
+                    || !opening.tryLock(deadline.remaining(), TimeUnit.MILLISECONDS)) {
+                throw new UnavailableException(cluster.link.describeFailures());
             }
-            throw Cluster.closed();
-        } finally {
-            opening.release();
+            try {
+                if (current == session) {
+                    open(deadline);
+                }
+            } finally {
+                opening.unlock();
+            }
         }
+        throw Link.closed();
     }
 
-    /** A session whose reply was lost holds nothing, and ends by itself. */
-    private void open() throws InterruptedException {
-        Call call = new Call(cluster, cluster.timeout);
-        Reply id = call.send(List.of("SESSION.OPEN", Long.toString(ttl), "NAME", cluster.name));
-        Session session = new Session(this, id.checked().word(), call.sent);
-        synchronized (threads) {
-            if (closing.getCount() > 0) {
-                threads.removeIf(it -> !it.isAlive());
-                threads.addAll(session.start());
-                current = session;
+    /** A session that fails to start holds nothing, and ends by itself. */
+    private void open(Deadline deadline) throws InterruptedException {
+        List<String> open = Arguments.join("SESSION.OPEN", ttl, "NAME", cluster.clientName);
+        List<Reply> replies = cluster.call(deadline).sendAll(connection -> readCommands == null
+                ? List.of(open, List.of("LOCK.READCOMMANDS")) : List.of(open));
+        replies.forEach(Reply::checked);
+        if (readCommands == null) {
+            readCommands = Set.copyOf(replies.get(1).list().stream().map(Reply::raw).toList());
+        }
+        Session session = new Session(this, replies.get(0).integer());
+        try {
+            session.stream.renew(deadline);
+            synchronized (threads) {
+                if (closing.getCount() > 0) {
+                    threads.removeIf(it -> !it.isAlive());
+                    threads.addAll(session.start());
+                    current = session;
+                }
+            }
+        } finally {
+            if (current != session) {
+                session.stream.close();
             }
         }
     }
@@ -168,25 +187,28 @@ public final class Warlock implements AutoCloseable {
 
         /** How long others wait for the locks of a process that has died. The default is 10 s. */
         public Builder ttl(Duration value) {
-            ttl = span("the TTL", value);
+            ttl = milliseconds("the TTL", value);
             return this;
         }
 
         /** How long a command is repeated while no node serves. The default is 10 s. */
         public Builder timeout(Duration value) {
-            timeout = span("the timeout", value);
+            timeout = milliseconds("the timeout", value);
             return this;
         }
 
         /** What operators see of this client. The default is {@code host:pid}. */
         public Builder name(String value) {
-            name = Words.label("the name of a client", value);
+            name = Arguments.label("the name of a client", value);
             return this;
         }
 
         /** Takes the login and TLS from a file, which is read again for each connection. */
         public Builder credentials(Path file) {
-            credentials = Objects.requireNonNull(file);
+            if (file.toString().isEmpty()) {
+                throw new IllegalArgumentException("the path of the credentials file is empty");
+            }
+            credentials = file;
             return this;
         }
 
@@ -211,21 +233,25 @@ public final class Warlock implements AutoCloseable {
 
         /** Returns once a node has accepted the login. */
         public Warlock connect() throws InterruptedException {
-            Logins.Login given = new Logins.Login(user, password, tls, false, false);
-            Logins logins = new Logins(credentials, given);
+            Logins logins = new Logins(credentials, new Login(user, password, tls, false, false));
             Members members = new Members(List.copyOf(nodes), discovers);
             String label = name == null ? host() + ":" + ProcessHandle.current().pid() : name;
-            Cluster cluster = new Cluster(label, ttl, timeout, members, logins);
-            new Call(cluster, timeout).send(Connection.HELLO);
+            Cluster cluster = new Cluster(new Connector(label, members, logins), ttl, timeout);
+            try {
+                cluster.send(Connector.hello(2));
+            } catch (InterruptedException | RuntimeException error) {
+                cluster.link.close();
+                throw error;
+            }
             return new Warlock(cluster, ttl);
         }
 
-        private static long span(String what, Duration value) {
-            long span = Moment.span(value);
-            if (span < 100 || span > Duration.ofDays(1).toMillis()) {
+        private static long milliseconds(String what, Duration value) {
+            long milliseconds = Deadline.milliseconds(value);
+            if (milliseconds < 100 || milliseconds > Duration.ofDays(1).toMillis()) {
                 throw new IllegalArgumentException(what + " must be from 100 ms to 24 h: " + value);
             }
-            return span;
+            return milliseconds;
         }
 
         private static String host() {

@@ -1,0 +1,142 @@
+package warlock;
+
+import java.util.HashMap;
+import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/** The holders and waiters of a session. The stream keeps them up to date. */
+final class Contenders {
+    private static final int UNCERTAIN_MAX = 10_000;
+
+    private final Session session;
+    private final Releaser releaser;
+    private final Map<String, Contender> byOwner = new HashMap<>();
+    /** Former contenders whose request may still arrive, and be granted with nobody to use it. */
+    private final Map<String, Contender> uncertain = new LinkedHashMap<>();
+    private long count;
+
+    Contenders(Session session, Releaser releaser) {
+        this.session = session;
+        this.releaser = releaser;
+    }
+
+    /** Adds a contender, with an owner that no other has had or will have. */
+    Contender add(LockRequest request) {
+        synchronized (session.mutex) {
+            String owner = request.label + "#" + session.id + "." + ++count;
+            Contender contender = new Contender(session, request, owner);
+            byOwner.put(owner, contender);
+            return contender;
+        }
+    }
+
+    /** Forgets a contender, or has the releaser give back what the cluster may have of it. */
+    void retire(Contender contender) {
+        synchronized (session.mutex) {
+            contender.isAbandoned = true;
+            if (contender.mayBeQueued || contender.grant() != 0) {
+                releaser.wake();
+            } else if (byOwner.remove(contender.owner) != null && contender.isUncertain) {
+                uncertain.put(contender.owner, contender);
+                if (uncertain.size() > UNCERTAIN_MAX) {
+                    Iterator<String> oldest = uncertain.keySet().iterator();
+                    oldest.next();
+                    oldest.remove();
+                }
+            }
+            session.use(false);
+        }
+    }
+
+    List<Contender> abandoned() {
+        synchronized (session.mutex) {
+            return byOwner.values().stream().filter(it -> it.isAbandoned).toList();
+        }
+    }
+
+    /** Applies the reply to SESSION.WATCH. Later events may have been applied before. */
+    void onSnapshot(Reply snapshot) {
+        Map<String, Reply> listed = new HashMap<>();
+        snapshot.field("requests").list().forEach(it -> listed.put(it.at(0).raw(), it));
+        synchronized (session.mutex) {
+            listed.forEach((owner, it) -> onGrant(owner, it.at(1).integer(), it.at(2).integer()));
+            for (Contender contender : byOwner.values()) {
+                Reply request = listed.getOrDefault(contender.owner, Reply.NIL);
+                if (request.at(1).integer() == 0) {
+                    contender.endThrough(snapshot.field("last-token").integer());
+                }
+                if (request.isNil()) {
+                    contender.onWithdrawal();
+                }
+            }
+        }
+    }
+
+    /** Applies a push: "session", id, event, owner, token, time, cause, user and reason. */
+    void onEvent(Reply push) {
+        if (!push.at(0).raw().equals("session") || push.at(1).integer() != session.id) {
+            return;
+        }
+        String event = push.at(2).raw();
+        String owner = push.at(3).raw();
+        long token = push.at(4).integer();
+        synchronized (session.mutex) {
+            Contender contender = byOwner.get(owner);
+            if (event.equals("over")) {
+                session.end(describeEnd(push));
+            } else if (event.equals("granted")) {
+                onGrant(owner, token, push.at(5).integer());
+            } else if (contender != null && event.equals("withdrawn")) {
+                contender.onWithdrawal();
+            } else if (contender != null && event.equals("ended")) {
+                contender.onEnd(token, describeEnd(push), push.at(6).raw().equals("released"));
+                if (contender.token() != 0) {
+                    retire(contender);
+                }
+            }
+        }
+    }
+
+    // The callers of the remaining methods hold the session's mutex.
+
+    int size() {
+        return byOwner.size();
+    }
+
+    void checkHolds() {
+        if (!byOwner.isEmpty()) {
+            byOwner.values().forEach(Contender::checkHold);
+        }
+    }
+
+    void loseAll(String reason) {
+        byOwner.values().forEach(it -> it.lose(reason));
+    }
+
+    private void onGrant(String owner, long token, long time) {
+        Contender contender = byOwner.computeIfAbsent(owner, uncertain::remove);
+        if (contender != null) {
+            contender.onGrant(token, time);
+            if (contender.isAbandoned) {
+                releaser.wake();
+            }
+        }
+    }
+
+    private static String describeEnd(Reply push) {
+        String cause = push.at(6).raw();
+        String user = push.at(7).raw();
+        String reason = push.at(8).raw();
+        return switch (cause) {
+            case "forced" -> "it was force-released";
+            case "released" -> "another client has released it";
+            case "overdue" -> Contender.OVERDUE;
+            case "session-expired" -> "the session has expired";
+            case "session-closed" -> "the session was closed";
+            default -> "the cluster has ended it as " + Arguments.quote(cause);
+        } + (user.isEmpty() ? "" : " by " + Arguments.quote(user))
+                + (reason.isEmpty() ? "" : ": " + Arguments.quote(reason));
+    }
+}
