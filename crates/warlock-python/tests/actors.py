@@ -102,13 +102,13 @@ class Actor:
     child: Child
 
     def __init__(self, client: str, settings: dict[str, Any], wrapper: list[object]) -> None:
-        usual: dict[str, Any] = {
+        usual = {
             "ttl": TTL,
             "timeout": PATIENCE,
             "max_hold": None,
             "discover": False,
         }
-        self.settings = usual | {"shared": False, "permits": None} | settings
+        self.settings: dict[str, Any] = usual | {"shared": False, "permits": None} | settings
         self.client, self.name = client, settings["name"]
         if client == "node-resp":
             self.settings["addresses"] = re.sub("(^|,)", r"\1redis://", settings["addresses"])
