@@ -3,102 +3,238 @@ package warlock
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 )
 
-const (
-	namesMax     = 32
-	nameBytesMax = 1024
-	forever      = time.Duration(math.MaxInt64)
-)
-
-// terms is what is asked for.
-type terms struct {
-	names         []string
-	label         string
-	isShared      bool
-	permits       *int
-	wait, maxHold time.Duration
-}
-
-// LockOption is a setting of one acquisition.
-type LockOption func(*terms)
-
-// Shared takes a read lock, which excludes only other kinds of holders.
-func Shared() LockOption { return func(t *terms) { t.isShared = true } }
-
-// Permits takes one of so many permits of a semaphore.
-func Permits(count int) LockOption { return func(t *terms) { t.permits = &count } }
-
-// Also takes further names under the same token: all of them, or none.
-func Also(names ...string) LockOption {
-	return func(t *terms) {
-		for _, name := range names {
-			if indexOf(t.names, name) < 0 {
-				t.names = append(t.names, name)
-			}
-		}
-	}
-}
-
-// Wait limits the wait for the lock, but not the work under it. With 0, there is one try.
-func Wait(limit time.Duration) LockOption { return func(t *terms) { t.wait = limit } }
-
-// MaxHold makes the lock count as lost after so long. A tenth of the TTL later, it is freed.
-func MaxHold(limit time.Duration) LockOption { return func(t *terms) { t.maxHold = limit } }
-
-func (t terms) check() error {
-	switch {
-	case len(t.names) > namesMax:
-		return invalid("a lock has at most %d names, not %d", namesMax, len(t.names))
-	case t.permits != nil && t.isShared:
-		return invalid("a lock is either shared or has permits: give only one of them")
-	case t.permits != nil && (*t.permits < 1 || *t.permits > math.MaxInt32):
-		return invalid("the permits must be from 1 to %d, not %d", math.MaxInt32, *t.permits)
-	case t.maxHold <= 0:
-		return invalid("the longest hold must be above 0, not %v", t.maxHold)
-	}
-	for _, name := range t.names {
-		if name == "" || len(name) > nameBytesMax {
-			return invalid("the name of a lock has 1 to %d bytes, not %d", nameBytesMax, len(name))
-		}
-	}
-	return checkLabel("a candidate", t.label)
-}
-
 // Lock waits in the queue of a lock, also through outages. The context limits only this wait, and
-// the caller must release the lock. If the wait ends without it, the error is a *BusyError.
-// Leaving the queue and asking for the holder may take up to two seconds beyond the context.
+// the caller must release the lock.
+//
+// If the wait ends without the lock, the error is a *BusyError, or ErrUnavailable if no node
+// answers. A cancelled context returns its own error. Leaving the queue may take a second more.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
-	terms := terms{names: []string{name}, label: c.cluster.name, wait: forever, maxHold: forever}
+	a := acquisition{client: c, began: time.Now(), options: lockOptions{
+		names: []string{name}, label: c.cluster.dialer.clientName, wait: forever, maxHold: forever,
+	}}
 	for _, option := range options {
-		option(&terms)
+		option(&a.options)
 	}
-	if err := terms.check(); err != nil {
+	if err := a.options.check(); err != nil {
 		return nil, err
 	}
-	it := contender{client: c, terms: terms, began: time.Now()}
-	err := it.acquire(ctx)
-	if err == nil {
-		return it.lock, nil
+	if err := a.run(ctx); err != nil {
+		return nil, a.fail(ctx, err)
 	}
-	// The caller's context may have ended.
-	cleanup, cancel := context.WithTimeout(context.Background(), c.cluster.patience)
-	defer cancel()
-	if it.lock != nil {
-		it.lock.stop("")
-		it.lock.giveUp(cleanup, it.mayBeKnown)
-	}
-	if errors.Is(err, ErrBusy) {
-		return nil, c.describeBusy(cleanup, terms.names, ctx.Err())
-	}
-	return nil, err
+	return a.lock, nil
 }
 
 // TryLock is Lock with Wait(0).
 func (c *Client) TryLock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
 	return c.Lock(ctx, name, append(options[:len(options):len(options)], Wait(0))...)
+}
+
+// An acquisition is one call of Lock.
+type acquisition struct {
+	client   *Client
+	options  lockOptions
+	began    time.Time
+	lock     *Lock
+	mayExist bool // Whether the cluster may have the request.
+}
+
+// run returns nil once the application has the grant, and ErrBusy if the wait has ended.
+func (a *acquisition) run(ctx context.Context) error {
+	if a.options.wait != forever {
+		limit := longer(a.options.wait, a.client.answerTimeout)
+		limited, cancel := context.WithDeadline(ctx, a.began.Add(limit))
+		defer cancel()
+		ctx = limited
+	}
+	for wasQueued := false; ; {
+		err := a.request(ctx)
+		if err == nil && a.await(ctx) {
+			return nil
+		}
+		isOver := ctx.Err() != nil || a.remaining(ctx) <= 0
+		isAnswered := err == nil && a.lock.session.Err() == nil
+		switch wasQueued = wasQueued || isAnswered; {
+		case a.client.isClosed():
+			return ErrClosed
+		case errors.Is(ctx.Err(), context.Canceled):
+			return ctx.Err()
+		case err != nil && !errors.Is(err, ErrUnavailable):
+			return err
+		case isOver && isAnswered, ctx.Err() != nil && wasQueued && a.mayExist:
+			return ErrBusy
+		case ctx.Err() != nil:
+			return a.client.cluster.interruption(ctx)
+		}
+	}
+}
+
+// remaining returns the time that is left of the wait, or forever.
+func (a *acquisition) remaining(ctx context.Context) time.Duration {
+	remaining := a.options.wait
+	if remaining != forever {
+		remaining -= time.Since(a.began)
+	}
+	if end, ok := ctx.Deadline(); ok {
+		remaining = shorter(remaining, limitOf(time.Until(end)))
+	}
+	return remaining
+}
+
+// request sends the request, or repeats it. The owner keeps its token or its position.
+func (a *acquisition) request(ctx context.Context) error {
+	if err := a.register(ctx); err != nil {
+		return err
+	}
+	lock, s := a.lock, a.lock.session
+	// The longest hold is counted in log time, which the first renewal tells.
+	if a.options.maxHold != forever && !s.awaitRenewal(ctx, 0, s.cluster.timeout) {
+		return s.cluster.interruption(ctx)
+	}
+	s.mutex.Lock()
+	lock.mustRepeat = false
+	s.mutex.Unlock()
+	response, err := s.cluster.repeat(ctx, func() []command { return []command{a.command(ctx)} })
+	reply := response.reply()
+	a.mayExist = a.mayExist || response.wasUnknown || reply != nil && errorOf(reply) == nil
+	hasEnded := s.isEndedBy(reply)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if response.wasUnknown {
+		s.noteDoubtLocked(lock)
+	}
+	if err != nil || hasEnded {
+		return err
+	} else if list(reply) != nil {
+		lock.noteGrantLocked(integer(element(reply, 0)), integer(element(reply, 1)))
+	} else {
+		lock.noteGrantLocked(integer(reply), 0)
+	}
+	return errorOf(reply)
+}
+
+// register enters the request into a session before it is sent, because a push may overtake the
+// reply. A waiter whose session is lost has nothing to stop, so it queues again in a new one.
+func (a *acquisition) register(ctx context.Context) error {
+	if a.lock != nil {
+		if old := a.lock.session; old.Err() == nil {
+			return nil
+		} else if errors.As(old.loss.cause, new(ServerError)) {
+			return old.loss.cause // A new session would be refused in the same way.
+		}
+		a.lock, a.mayExist = nil, false
+	}
+	s, err := a.client.session(ctx, false)
+	if err != nil {
+		return err
+	}
+	signal, cancel := context.WithCancel(context.Background())
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.owners++
+	a.lock = &Lock{
+		session: s, options: a.options, owner: a.options.label + "#" + s.id + "." + decimal(s.owners),
+		ctx: signal, changed: make(chan struct{}, 1), cancels: []context.CancelFunc{cancel},
+	}
+	s.requests[a.lock.owner] = a.lock
+	return nil
+}
+
+func (a *acquisition) command(ctx context.Context) command {
+	o := a.options
+	result := append(make(command, 0, 12), "LOCK.ACQUIRE", o.names[0], a.lock.owner)
+	result = append(result, "SESSION", a.lock.session.id)
+	if o.isShared {
+		result = append(result, "SHARED")
+	} else if o.permits != nil {
+		result = append(result, "PERMITS", decimal(int64(*o.permits)))
+	}
+	if remaining := a.remaining(ctx); remaining == forever {
+		result = append(result, "QUEUE", "0")
+	} else if o.wait > 0 {
+		result = append(result, "QUEUE", milliseconds(remaining))
+	}
+	if o.maxHold != forever {
+		result = append(result, "HOLD", milliseconds(o.maxHold))
+	}
+	if len(o.names) > 1 {
+		result = append(append(result, "ALSO"), o.names[1:]...)
+	}
+	return result
+}
+
+// await returns true once the application has the grant. The result is false if the wait is over,
+// or the request must be repeated.
+func (a *acquisition) await(ctx context.Context) bool {
+	for lock, s := a.lock, a.lock.session; ; {
+		s.mutex.Lock()
+		lasts, mustRepeat := s.lastsLocked(), lock.mustRepeat
+		// A grant that is overdue already is reported as lost, and not asked for again.
+		isOverdue := lock.granted != 0 && lock.granted <= lock.ended && lock.endCause == overdue
+		isGranted := lasts && (lock.granted > lock.ended || isOverdue)
+		if isGranted {
+			lock.token, lock.taken = lock.granted, now()
+			lock.checkHoldLocked()
+		}
+		if isGranted && isOverdue {
+			lock.noteEndLocked(lock.token, overdue)
+		}
+		s.mutex.Unlock()
+		if isGranted || !lasts || mustRepeat {
+			return isGranted
+		}
+		if remaining := a.remaining(ctx); remaining <= 0 || !pause(ctx, remaining, lock.changed) {
+			return false
+		}
+	}
+}
+
+// fail takes the request back, and returns the error for the application. The wait has ended as
+// busy only if the cluster confirms that.
+func (a *acquisition) fail(ctx context.Context, err error) error {
+	c := a.client
+	cleanup, cancel := context.WithTimeout(c.cluster.ctx, c.answerTimeout)
+	defer cancel()
+	isWithdrawn := !a.mayExist
+	if a.mayExist {
+		withdrawn := make(chan struct{})
+		go a.lock.withdraw(withdrawn)
+		isWithdrawn = !errors.Is(err, ErrUnavailable) && pause(cleanup, forever, withdrawn)
+	} else if a.lock != nil {
+		a.lock.retire()
+	}
+	switch {
+	case err == ErrBusy && isWithdrawn:
+		return c.describeBusy(cleanup, a.options.names, contextError(ctx))
+	case c.isClosed():
+		return ErrClosed
+	case err == ErrBusy, errors.Is(err, ErrUnavailable):
+		// The limit of Wait is no error of the caller's context.
+		return fail(ErrUnavailable, contextError(ctx), "%s", c.cluster.dialer.describe())
+	}
+	return err
+}
+
+// withdraw cancels the request until it has an answer, and releases any grant. The channel closes
+// once the cluster has answered.
+func (l *Lock) withdraw(done chan<- struct{}) {
+	s := l.session
+	s.mutex.Lock()
+	l.isAbandoned = true
+	s.mutex.Unlock()
+	reply, err := s.insist(s.ctx, command{"LOCK.CANCEL", l.name(), l.owner})
+	if token := integer(reply); token != 0 {
+		s.giveBack(command{"LOCK.RELEASE", l.name(), decimal(token), "SESSION", s.id})
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	// When the cluster takes a right away, it ends the waits but not the grants.
+	s.hasOrphan = s.hasOrphan || err != nil && (l.isDoubtful || l.granted > l.ended)
+	if l.retireLocked(); err == nil || errorOf(reply) != nil {
+		close(done)
+	}
 }
 
 func (c *Client) describeBusy(ctx context.Context, names []string, cause error) error {
@@ -109,121 +245,4 @@ func (c *Client) describeBusy(ctx context.Context, names []string, cause error) 
 		}
 	}
 	return &BusyError{Name: names[0], cause: cause}
-}
-
-// holderOf returns the oldest holder of a lock, or nil.
-func (c *Client) holderOf(ctx context.Context, name string) (any, error) {
-	info, err := c.cluster.query(ctx, "LOCK.QUEUE", name, "LIMIT", "0", "1")
-	if holders := list(field(info, "holders")); len(holders) > 0 {
-		return holders[0], nil
-	}
-	return nil, err
-}
-
-// A contender is one acquisition, until it has the lock.
-type contender struct {
-	client     *Client
-	terms      terms
-	began      time.Time
-	lock       *Lock
-	wasBusy    bool // Whether the cluster has said that the lock is taken.
-	mayBeKnown bool // Whether the cluster may have the request.
-}
-
-func (c *contender) acquire(ctx context.Context) error {
-	for {
-		err := c.ask(ctx)
-		if err == nil && c.await(ctx) {
-			return nil
-		}
-		isOver := ctx.Err() != nil || c.left() <= 0
-		switch {
-		case c.client.isClosed():
-			return ErrClosed
-		case err != nil && !errors.Is(err, ErrUnavailable):
-			return err
-		case isOver && c.wasBusy && (err == nil || ctx.Err() != nil):
-			return ErrBusy
-		case isOver && err != nil:
-			return err
-		}
-	}
-}
-
-func (c *contender) left() time.Duration {
-	if c.terms.wait <= 0 {
-		return 0
-	}
-	return c.terms.wait - time.Since(c.began)
-}
-
-func (c *contender) ask(ctx context.Context) error {
-	// A waiter whose session is lost has nothing to stop, so it joins the queue again.
-	if c.lock == nil || c.lock.session.Err() != nil {
-		session, err := c.client.session(ctx, false)
-		if err != nil {
-			return err
-		}
-		c.lock = session.enter(c.terms)
-	}
-	s := c.lock.session
-	s.mutex.Lock()
-	c.lock.mustAsk, c.mayBeKnown = false, true
-	listens := !s.isDeaf
-	s.mutex.Unlock()
-	answer, err := s.cluster.call(ctx, c.request(listens))
-	if listens && isError(answer.reply, "NOPERM") {
-		answer, err = s.cluster.call(ctx, c.request(false))
-		if err == nil && errorOf(answer.reply) == nil {
-			s.noteDeafness()
-		}
-	}
-	if err != nil || s.isEndedBy(answer.reply) {
-		return err
-	}
-	token := integer(answer.reply)
-	c.wasBusy, c.mayBeKnown = token == 0, answer.reply != nil || answer.wasUnknown
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	s.noteClaimLocked(c.lock.owner, token)
-	return errorOf(answer.reply)
-}
-
-func (c *contender) request(listens bool) command {
-	terms, session := c.terms, c.lock.session
-	words := command{"LOCK.ACQUIRE", terms.names[0], c.lock.owner, "SESSION", session.id}
-	if terms.isShared {
-		words = append(words, "SHARED")
-	}
-	if terms.permits != nil {
-		words = append(words, "PERMITS", decimal(int64(*terms.permits)))
-	}
-	if terms.wait > 0 {
-		words = append(words, "QUEUE", "0")
-	}
-	if listens {
-		words = append(words, "NOTIFY", session.channel)
-	}
-	if len(terms.names) > 1 {
-		words = append(append(words, "ALSO"), terms.names[1:]...)
-	}
-	return words
-}
-
-// await waits for news, and returns whether the lock is held.
-func (c *contender) await(ctx context.Context) bool {
-	for lock, s := c.lock, c.lock.session; ; {
-		s.mutex.Lock()
-		lasts, mustAsk := s.lastsLocked(), lock.mustAsk
-		if lasts {
-			lock.token, lock.taken = lock.grantLocked(), time.Now()
-		}
-		s.mutex.Unlock()
-		if lock.token != 0 {
-			return true
-		}
-		if !lasts || mustAsk || c.left() <= 0 || !pause(ctx, c.left(), lock.news) {
-			return false
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 )
@@ -18,22 +19,27 @@ import (
 // Client is the access to one cluster.
 type Client struct {
 	ttl, idleMax time.Duration
-	cluster      *cluster
-	lanes        *lanes
-	opening      turns
-	goroutines   sync.WaitGroup
-	closing      chan struct{}
-	closeOnce    sync.Once
+	// answerTimeout is the least time that a lock request has for an answer, also to its cancellation.
+	answerTimeout time.Duration
+	cluster       *cluster
+	sessions      sync.WaitGroup // The goroutines of all sessions.
+	closing       chan struct{}
+	closeOnce     sync.Once
+
+	// opening holds one value. The goroutine that has taken it may open a session.
+	opening      chan struct{}
+	readCommands map[string]bool // Set once, before the first session starts.
 
 	mutex   sync.Mutex
 	current *Session
 }
 
 type settings struct {
-	ttl, timeout      time.Duration
-	name, credentials string
-	login             login
-	discovers         bool
+	ttl, timeout time.Duration
+	name         string
+	credentials  *string
+	login        login
+	discovers    bool
 }
 
 // Option is a setting of Connect.
@@ -49,8 +55,8 @@ func WithTimeout(timeout time.Duration) Option { return func(s *settings) { s.ti
 func WithName(name string) Option { return func(s *settings) { s.name = name } }
 
 // WithCredentials takes the login and TLS from a file of warlock-admin. The file is read again for
-// each connection.
-func WithCredentials(path string) Option { return func(s *settings) { s.credentials = path } }
+// each connection. An empty path is an error.
+func WithCredentials(path string) Option { return func(s *settings) { s.credentials = &path } }
 
 // WithLogin sets the user and the password, in place of those in a credentials file.
 func WithLogin(user, password string) Option {
@@ -91,14 +97,21 @@ func Connect(ctx context.Context, addresses []string, options ...Option) (*Clien
 	if err != nil {
 		return nil, err
 	}
-	if _, err := cluster.query(ctx, hello()...); err != nil {
+	c := &Client{
+		ttl: s.ttl, idleMax: time.Minute, answerTimeout: time.Second, cluster: cluster,
+		closing: make(chan struct{}), opening: make(chan struct{}, 1),
+	}
+	notify(c.opening)
+	cluster.onSilence = func() {
+		if session := c.currentSession(); session != nil {
+			session.requestRenewal()
+		}
+	}
+	if _, err := cluster.connection(ctx, now()+s.timeout); err != nil {
 		cluster.close()
 		return nil, err
 	}
-	return &Client{
-		ttl: s.ttl, idleMax: time.Minute, cluster: cluster, lanes: newLanes(cluster),
-		opening: make(turns, 1), closing: make(chan struct{}),
-	}, nil
+	return c, nil
 }
 
 // Close ends all locks, waits and session keys, and then the client's goroutines. If no node
@@ -108,13 +121,13 @@ func (c *Client) Close() error {
 		c.mutex.Lock()
 		close(c.closing)
 		if c.current != nil {
-			c.current.end("the client was closed")
+			c.current.end(loss{reason: "the client was closed"})
 		}
 		c.mutex.Unlock()
-		ctx, cancel := context.WithTimeout(context.Background(), c.cluster.farewell())
-		defer cancel()
-		c.lanes.close(ctx)
-		c.goroutines.Wait()
+		// The limit is long enough to leave a node that hangs, and short enough to exit in an outage.
+		limit := time.AfterFunc(longer(2*c.cluster.silence, c.cluster.timeout/4), c.cluster.close)
+		c.sessions.Wait()
+		limit.Stop()
 		c.cluster.close()
 	})
 	return nil
@@ -125,48 +138,64 @@ func (c *Client) Close() error {
 func (c *Client) Session(ctx context.Context) (*Session, error) { return c.session(ctx, true) }
 
 func (c *Client) session(ctx context.Context, keep bool) (*Session, error) {
-	began := time.Now()
-	if err := c.opening.take(ctx); err != nil {
-		return nil, err
-	}
-	defer c.opening.give()
-	for !c.isClosed() {
-		// Only the goroutine with the turn changes this field.
-		if c.current != nil && c.current.use(keep) {
-			return c.current, nil
+	for deadline := now() + c.cluster.timeout; !c.isClosed(); {
+		previous := c.currentSession()
+		if previous != nil && previous.use(keep) {
+			return previous, nil
 		}
-		if time.Since(began) > c.cluster.timeout {
-			return nil, fail(ErrUnavailable, nil, "no session was opened in time")
+		if now() >= deadline || !pause(ctx, deadline-now(), c.opening) {
+			return nil, c.cluster.interruption(ctx)
 		}
-		// A session whose reply was lost holds nothing, and ends by itself.
-		id, sent, err := c.cluster.openSession(ctx, c.ttl, c.cluster.name)
-		if err != nil {
+		var err error
+		if c.currentSession() == previous {
+			err = c.openSession(ctx, previous)
+		}
+		if notify(c.opening); err != nil {
 			return nil, err
 		}
-		session, err := newSession(c, id, sent)
-		if err != nil {
-			return nil, err
-		}
-		c.start(session)
 	}
 	return nil, ErrClosed
 }
 
-func (c *Client) start(session *Session) {
+func (c *Client) currentSession() *Session {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.isClosed() {
-		return
-	}
-	c.current = session
-	for _, job := range []func(){session.keep, session.watch, session.listen, session.audit} {
-		c.goroutines.Add(1)
-		go func(job func()) {
-			defer c.goroutines.Done()
-			job()
-		}(job)
-	}
+	return c.current
 }
+
+// openSession may repeat its command: a session whose reply was lost holds nothing, and expires.
+func (c *Client) openSession(ctx context.Context, previous *Session) error {
+	commands := []command{{"SESSION.OPEN", milliseconds(c.ttl), "NAME", c.cluster.dialer.clientName}}
+	if c.readCommands == nil {
+		commands = append(commands, command{"LOCK.READCOMMANDS"})
+	}
+	response, err := c.cluster.send(ctx, commands...)
+	if err == nil {
+		err = firstError(response.replies)
+	}
+	if err != nil {
+		return err
+	}
+	if c.readCommands == nil {
+		c.readCommands = map[string]bool{}
+		for _, name := range list(response.reply()) {
+			c.readCommands[strings.ToUpper(text(name))] = true
+		}
+	}
+	session := newSession(c, integer(response.replies[0]), response.sent, previous)
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if !c.isClosed() {
+		c.current = session
+		c.sessions.Add(2)
+		go session.follow()
+		go session.supervise()
+	}
+	return nil
+}
+
+// isRead tells whether the cluster says that a command changes nothing.
+func (c *Client) isRead(command command) bool { return c.readCommands[strings.ToUpper(command[0])] }
 
 func (c *Client) isClosed() bool {
 	select {

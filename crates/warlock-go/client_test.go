@@ -15,7 +15,10 @@ import (
 	"time"
 )
 
-const testPatience = time.Minute
+const (
+	testTimeout = time.Minute
+	goroutines  = 64
+)
 
 var background = context.Background()
 
@@ -26,10 +29,10 @@ func start(t *testing.T) (*Client, string) {
 		t.Skip("WARLOCK_ADDRESS is not set")
 	}
 	client := must(Connect(background, []string{address},
-		WithTTL(3*testPatience), WithTimeout(testPatience)))
+		WithTTL(3*testTimeout), WithTimeout(testTimeout)))
 	t.Cleanup(func() { client.Close() })
 	// Whatever gives up has time to clean up, also after a stall.
-	client.cluster.patience = testPatience
+	client.answerTimeout = testTimeout
 	return client, fmt.Sprint(t.Name(), time.Now().UnixNano())
 }
 
@@ -61,18 +64,22 @@ func equal(t *testing.T, found, expected any) {
 func eventually(t *testing.T, probe func() bool) {
 	t.Helper()
 	for began := time.Now(); !probe(); pause(background, 10*time.Millisecond, nil) {
-		if time.Since(began) > testPatience {
+		if time.Since(began) > testTimeout {
 			t.Fatal("gave up waiting")
 		}
 	}
 }
 
-func ask(client *Client, words ...string) any {
-	return must(client.cluster.query(background, words...))
+func query(client *Client, arguments ...string) any {
+	return must(client.cluster.query(background, arguments...))
+}
+
+func awaitStream(client *Client) {
+	must(client.Session(background)).awaitRenewal(background, 0, testTimeout)
 }
 
 func waiters(client *Client, name string) int {
-	return len(list(field(ask(client, "LOCK.INFO", name), "waiters")))
+	return len(list(field(query(client, "LOCK.INFO", name), "waiters")))
 }
 
 func TestAWaitThatEndsNamesTheHolderAndLeavesTheQueue(t *testing.T) {
@@ -96,7 +103,13 @@ func TestAWaitThatEndsNamesTheHolderAndLeavesTheQueue(t *testing.T) {
 	go func() { result <- second(client.Lock(ctx, name)) }()
 	eventually(t, func() bool { return waiters(client, name) == 1 })
 	cancel()
-	expect(t, <-result, context.Canceled)
+	equal(t, <-result, context.Canceled)
+	equal(t, second(client.Lock(ctx, name+"free")), context.Canceled)
+	equal(t, second(holder.Do(ctx, "GET", name)), context.Canceled)
+
+	ctx, cancel = context.WithTimeout(background, 500*time.Millisecond)
+	defer cancel()
+	expect(t, second(client.Lock(ctx, name)), context.DeadlineExceeded)
 	eventually(t, func() bool { return waiters(client, name) == 0 })
 
 	expect(t, holder.Release(), nil)
@@ -122,17 +135,20 @@ func TestReadersAndPermitsAdmitSeveralHolders(t *testing.T) {
 
 func TestTheContextOfWorkEndsWithTheLock(t *testing.T) {
 	client, name := start(t)
-	expect(t, client.WithLock(background, name, func(ctx context.Context, _ *Lock) error {
-		ask(client, "LOCK.FORCE", name, "a test")
+	awaitStream(client)
+	err := client.WithLock(background, name, func(ctx context.Context, _ *Lock) error {
+		query(client, "LOCK.FORCE", name, "a test")
 		<-ctx.Done()
 		return ctx.Err()
-	}), ErrLost, context.Canceled)
+	})
+	expect(t, err, ErrLost, context.Canceled)
+	equal(t, strings.Contains(err.Error(), `forced by "default": a test`), true)
 
 	var inner context.Context
 	defer func() {
 		equal(t, recover(), "a test")
 		expect(t, inner.Err(), context.Canceled)
-		must(client.Lock(background, name, Wait(testPatience)))
+		must(client.Lock(background, name, Wait(testTimeout)))
 	}()
 	client.WithLock(background, name, func(ctx context.Context, _ *Lock) error {
 		inner = ctx
@@ -151,12 +167,12 @@ func TestASectionTellsWhatItHasWritten(t *testing.T) {
 	expect(t, incrementAnd(func(*Section) error { return os.ErrExist }), os.ErrExist)
 	expect(t, incrementAnd(func(s *Section) error { s.Write("SET", s); return nil }), ErrInvalid)
 	expect(t, incrementAnd(func(*Section) error {
-		ask(client, "LOCK.FORCE", name, "a test")
+		query(client, "LOCK.FORCE", name, "a test")
 		return nil
 	}), ErrLost)
 	err := incrementAnd(func(s *Section) error { return s.Write("SET", name) })
-	equal(t, errors.As(err, new(ServerError)) && !errors.Is(err, ErrPartial), true)
-	equal(t, ask(client, "GET", name), nil)
+	equal(t, errors.As(err, new(ServerError)) && errors.Is(err, ErrAborted), true)
+	equal(t, query(client, "GET", name), nil)
 
 	expect(t, incrementAnd(func(s *Section) error {
 		expect(t, second(s.Read(background, "GET", name)), ErrInvalid)
@@ -165,8 +181,50 @@ func TestASectionTellsWhatItHasWritten(t *testing.T) {
 		// This is an argument of the write, but not its key.
 		must(s.Read(background, "GET", 1))
 		return s.Write("LPOP", name)
-	}), ErrPartial)
-	equal(t, ask(client, "GET", name), "1")
+	}), ErrAborted)
+	equal(t, query(client, "GET", name), nil)
+	expect(t, incrementAnd(func(*Section) error { return nil }), nil)
+	equal(t, query(client, "GET", name), "1")
+}
+
+func TestASectionLosesNoUpdate(t *testing.T) {
+	client, name := start(t)
+	copyTo := func(key string, option LockOption) error {
+		return client.WithSection(background, name, func(ctx context.Context, s *Section) error {
+			must(s.Read(ctx, "GET", name))
+			s.Write("SET", key, 1) // A refusal that the program ignores still fails the section.
+			return nil
+		}, option)
+	}
+	expect(t, copyTo(name+"other", Shared()), ErrInvalid)
+	expect(t, copyTo(name, Permits(2)), ErrAborted)
+	equal(t, query(client, "EXISTS", name, name+"other"), int64(0))
+	expect(t, copyTo(name+"other", Permits(2)), nil)
+	expect(t, copyTo(name, Permits(1)), nil)
+	equal(t, query(client, "EXISTS", name, name+"other"), int64(2))
+}
+
+func TestRepliesKeepTheFormOfRESP2(t *testing.T) {
+	client, name := start(t)
+	lock := must(client.Lock(background, name))
+	must(lock.Do(background, "ZADD", name, 1.5, "a", 2, "b"))
+	equal(t, must(lock.Do(background, "ZRANGE", name, 0, 0, "WITHSCORES")).String(), "[a 1.5]")
+	equal(t, must(lock.Do(background, "ZPOPMAX", name, 1)).String(), "[b 2]")
+}
+
+func TestMoreCallsThanTheWindowAreEachExecutedOnce(t *testing.T) {
+	client, name := start(t)
+	lock, results := must(client.Lock(background, name)), make(chan int64)
+	const count = serialWindow + 100
+	for index := 0; index < count; index++ {
+		go func() { results <- must(must(lock.Do(background, "INCR", name)).Int()) }()
+	}
+	seen := map[int64]bool{}
+	for index := 0; index < count; index++ {
+		seen[<-results] = true
+	}
+	equal(t, len(seen), count)
+	equal(t, query(client, "GET", name), decimal(count))
 }
 
 func TestLargeBinaryValuesSurvive(t *testing.T) {
@@ -196,7 +254,7 @@ func TestGoroutinesExcludeEachOtherAndNoneIsLeft(t *testing.T) {
 	client, _ := start(t)
 	client.idleMax = 200 * time.Millisecond
 	var group sync.WaitGroup
-	for index := 0; index < 2*callsMax; index++ {
+	for index := 0; index < goroutines; index++ {
 		group.Add(1)
 		go func() {
 			defer group.Done()
@@ -206,16 +264,16 @@ func TestGoroutinesExcludeEachOtherAndNoneIsLeft(t *testing.T) {
 		}()
 	}
 	group.Wait()
-	equal(t, ask(other, "GET", name), decimal(2*callsMax))
-	// The idle session ends, and the goroutine that closes it waits for a tenth of the TTL.
+	equal(t, query(other, "GET", name), decimal(goroutines))
+	// The idle session ends, and only the reader of the shared connection remains.
 	eventually(t, func() bool { return runtime.NumGoroutine() <= before+1 })
 
 	session := must(client.Session(background))
 	expect(t, session.Set(background, name, "here"), nil)
-	equal(t, ask(other, "GET", name), "here")
+	equal(t, query(other, "GET", name), "here")
 	client.Close()
 	expect(t, session.Err(), ErrLost)
 	expect(t, second(client.Lock(background, name)), ErrClosed)
-	eventually(t, func() bool { return ask(other, "GET", name) == nil })
+	eventually(t, func() bool { return query(other, "GET", name) == nil })
 	eventually(t, func() bool { return runtime.NumGoroutine() <= before })
 }

@@ -2,262 +2,212 @@ package warlock
 
 import (
 	"context"
-	"math/rand"
-	"net"
-	"sort"
+	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
 const (
 	// The cluster recognizes a late duplicate of a lock request only after the lesser time.
-	patienceMin, patienceMax = 500 * time.Millisecond, 2 * time.Second
-	backoffMin, backoffMax   = 20 * time.Millisecond, 250 * time.Millisecond
-	greetEvery               = 2 * time.Second
-	callsMax                 = 32
-	finalUnknown             = "UNKNOWN repeating cannot tell"
+	silenceMin, silenceMax = 500 * time.Millisecond, 2 * time.Second
+	backoffMin, backoffMax = 20 * time.Millisecond, 250 * time.Millisecond
 )
 
-// cluster sends commands that do no harm twice to one node after the other, until one answers.
+// A cluster repeats commands that do no harm twice until a node answers. All goroutines share one
+// connection.
 type cluster struct {
-	name              string
-	timeout, patience time.Duration
-	logins            *logins
-	members           *members
-	turns             turns
-	isClosed          atomic.Bool
+	dialer  *dialer
+	timeout time.Duration
+	silence time.Duration // How long a node may be silent before another one is asked.
+	// onSilence is told of a node that hangs, because the stream may be at the same node.
+	onSilence func()
+	ctx       context.Context // Ends when the cluster is closed.
+	cancel    context.CancelFunc
 
-	mutex sync.Mutex
-	idle  []*connection
+	mutex      sync.Mutex
+	current    *connection
+	draining   []*connection
+	connecting *connecting
 }
 
-type answer struct {
-	reply      any
-	sent       time.Time // A moment before the attempt that has this reply.
-	wasUnknown bool      // Whether an attempt without a reply may have been executed.
+// connecting is a search for a node. The search belongs to no caller, so it outlasts short ones.
+type connecting struct {
+	done chan struct{}
+	err  error
 }
 
-func newCluster(addresses []string, s settings) (c *cluster, err error) {
-	c = &cluster{name: s.name, timeout: s.timeout, turns: make(turns, callsMax)}
-	// A renewal has time to try several nodes.
-	c.patience = longer(patienceMin, shorter(patienceMax, shorter(s.ttl/8, s.timeout/4)))
-	if c.members, err = newMembers(addresses, s.discovers); err != nil {
+type response struct {
+	replies    []any
+	sent       instant // A moment before the attempt that has these replies.
+	wasUnknown bool    // Whether another attempt may have been executed. Also set with an error.
+}
+
+// reply returns the reply to the last command, or nil.
+func (r response) reply() any {
+	if len(r.replies) == 0 {
+		return nil
+	}
+	return r.replies[len(r.replies)-1]
+}
+
+func newCluster(addresses []string, s settings) (*cluster, error) {
+	members, err := newMembers(addresses, s.discovers)
+	if err != nil {
 		return nil, err
 	}
-	c.logins, err = newLogins(s.credentials, s.login)
-	return c, err
+	credentials, err := newCredentials(s.credentials, s.login)
+	if err != nil {
+		return nil, err
+	}
+	// A renewal has time to try several nodes.
+	silence := longer(silenceMin, shorter(silenceMax, shorter(s.ttl/8, s.timeout/4)))
+	c := &cluster{timeout: s.timeout, silence: silence}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.dialer = &dialer{
+		clientName: s.name, timeout: silence, members: members, names: &names{ctx: c.ctx},
+		credentials: credentials,
+	}
+	return c, nil
 }
-
-// farewell is long enough to leave a node that hangs, and short enough to exit during an outage.
-func (c *cluster) farewell() time.Duration { return longer(2*c.patience, c.timeout/4) }
 
 // query returns the reply to one command, or its error reply as an error.
-func (c *cluster) query(ctx context.Context, words ...string) (any, error) {
-	answer, err := c.call(ctx, words)
+func (c *cluster) query(ctx context.Context, arguments ...string) (any, error) {
+	response, err := c.send(ctx, arguments)
 	if err != nil {
 		return nil, err
 	}
-	return answer.reply, errorOf(answer.reply)
+	return response.reply(), errorOf(response.reply())
 }
 
-func (c *cluster) openSession(
-	ctx context.Context, ttl time.Duration, name string,
-) (id string, sent time.Time, err error) {
-	milliseconds := (ttl + time.Millisecond - 1).Milliseconds()
-	answer, err := c.call(ctx, command{"SESSION.OPEN", decimal(milliseconds), "NAME", name})
-	if err == nil {
-		err = errorOf(answer.reply)
-	}
-	return decimal(integer(answer.reply)), answer.sent, err
+// send repeats commands until they have final replies, which may be errors.
+func (c *cluster) send(ctx context.Context, commands ...command) (response, error) {
+	return c.repeat(ctx, func() []command { return commands })
 }
 
-// call repeats one command or transaction until it has a reply, which may be an error.
-func (c *cluster) call(ctx context.Context, commands ...command) (answer, error) {
-	deadline := time.Now().Add(c.timeout)
-	if err := c.turns.take(ctx); err != nil {
-		return answer{}, err
+// repeat is send for commands that are built anew for each attempt.
+func (c *cluster) repeat(ctx context.Context, build func() []command) (result response, _ error) {
+	deadline := now() + c.timeout
+	// A node that hangs must leave time for the next one.
+	silence := c.silence
+	if end, ok := ctx.Deadline(); ok {
+		silence = shorter(silence, time.Until(end)/2)
 	}
-	defer c.turns.give()
-	return c.repeat(ctx, deadline, commands...)
-}
-
-// repeat is call without the wait for a turn. The answer has wasUnknown also with an error.
-func (c *cluster) repeat(ctx context.Context, end time.Time, commands ...command) (answer, error) {
-	var result answer
-	var failed failures
-	latest, patience := end, c.patience
-	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
-		latest = deadline
-	}
-	for backoff := backoffMin; ; backoff = shorter(2*backoff, backoffMax) {
-		nodes := c.members.nodes()
-		for index, node := range nodes {
-			if err := c.interruption(ctx); err != nil {
-				return result, failed.error(err)
-			}
-			// A node that hangs must leave time for the next one.
-			allowed := longer(patienceMin, shorter(patience, time.Until(latest)/2))
-			err := c.attempt(ctx, node, allowed, commands, &result)
-			if err == nil {
-				return result, nil
-			}
-			if err := c.interruption(ctx); err != nil {
-				return result, failed.error(err)
-			}
-			failed.note(node, err)
-			c.members.prefer(nodes[(index+1)%len(nodes)])
-			if time.Now().After(end) {
-				return result, failed.error(nil)
+	for backoff := time.Duration(0); ; {
+		connection, err := c.connection(ctx, deadline)
+		if err != nil {
+			return result, err
+		}
+		result.sent = now()
+		silence = longer(silenceMin, shorter(silence, deadline-result.sent))
+		replies, wasSent, err := c.dialer.roundTrip(ctx, connection, silence, build()...)
+		if err != nil {
+			result.wasUnknown = result.wasUnknown || wasSent
+		} else if err = temporaryError(replies); err == nil {
+			result.replies = replies
+			return result, nil
+		}
+		result.wasUnknown = result.wasUnknown || hasCode(err, "UNKNOWN")
+		if ctx.Err() == nil && !hasCode(err, "TRYAGAIN", "SERIAL") {
+			c.leave(connection, err)
+			if isTimeout(err) {
+				silence *= 2 // The command may be slow.
 			}
 		}
-		if failed.areAll(isRejection) {
-			return result, failed.error(nil)
+		pause(ctx, jitter(backoff), c.ctx.Done())
+		if ctx.Err() != nil || now() >= deadline {
+			if hasCode(err, "TRYAGAIN", "SERIAL") {
+				c.dialer.noteFailure(connection.endpoint, err)
+			}
+			return result, c.interruption(ctx)
 		}
-		if failed.areAll(func(err error) bool { return isTimeout(err) || isRejection(err) }) {
-			// The nodes may be far away, or delay logins after wrong ones.
-			patience = shorter(4*patience, c.timeout)
-		}
-		pause(ctx, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))), nil)
+		backoff = longer(backoffMin, shorter(2*backoff, backoffMax))
 	}
 }
 
-func (c *cluster) interruption(ctx context.Context) error {
-	if c.isClosed.Load() {
-		return ErrClosed
-	}
-	return ctx.Err()
-}
-
-func (c *cluster) attempt(
-	ctx context.Context, node string, patience time.Duration, commands []command, result *answer,
-) error {
-	link, err := c.borrow(ctx, node, patience)
-	if err != nil {
-		return err
-	}
-	result.sent = time.Now()
-	reply, err := link.exchange(commands...)
-	if err == nil && !isError(reply, finalUnknown) &&
-		isError(reply, "UNKNOWN ", "TRYAGAIN ", "CLUSTERDOWN ", "LOADING ") {
-		err = errorOf(reply)
-	}
-	if err != nil {
-		result.wasUnknown = result.wasUnknown || !isError(reply, "CLUSTERDOWN ", "LOADING ")
-		c.discard(ctx, link)
-		return err
-	}
-	result.reply = reply
-	c.members.prefer(node)
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	mayBeInTransaction := len(commands) > 1 && errorOf(reply) != nil
-	if mayBeInTransaction || c.isClosed.Load() {
-		link.Close()
-	} else {
-		link.interrupt = nil // It would keep the caller's context alive.
-		c.idle = append(c.idle, link)
+// temporaryError returns the first reply that calls for another attempt.
+func temporaryError(replies []any) error {
+	for _, reply := range replies {
+		if hasCode(reply, "CLUSTERDOWN", "LOADING", "TRYAGAIN", "UNKNOWN", "SERIAL") {
+			return errorOf(reply)
+		}
 	}
 	return nil
 }
 
-func (c *cluster) borrow(
-	ctx context.Context, node string, patience time.Duration,
-) (*connection, error) {
-	for link := c.takeIdle(); link != nil; link = c.takeIdle() {
-		if !c.members.leadsTo(link, node) {
-			link.Close()
-			continue
-		}
-		link.patience, link.interrupt = patience, func() error { return c.interruption(ctx) }
-		if time.Since(link.greeted) < greetEvery {
-			return link, nil
-		}
-		// This finds new members, and a connection that has ended before a command is in doubt.
-		link.greeted = time.Now()
-		reply, err := link.exchange(hello())
-		if err == nil && c.members.admit(node, reply, link.login) == nil {
-			return link, nil
-		}
-		if isTimeout(err) {
-			c.discard(ctx, link)
-			return nil, err
-		}
-		link.Close()
+// interruption returns the error of a call that its context, its timeout or Close has ended.
+func (c *cluster) interruption(ctx context.Context) error {
+	if c.ctx.Err() != nil {
+		return ErrClosed
+	} else if errors.Is(ctx.Err(), context.Canceled) {
+		return ctx.Err()
 	}
-	return c.connect(ctx, node, patience)
+	return fail(ErrUnavailable, ctx.Err(), "%s", c.dialer.describe())
 }
 
-// connect returns a new connection that has logged in, at any address of the node's name.
-func (c *cluster) connect(
-	ctx context.Context, node string, patience time.Duration,
-) (*connection, error) {
-	host, port, _ := net.SplitHostPort(node)
-	lookup, cancel := context.WithTimeout(ctx, patience)
+// connection returns the shared connection, and waits for a new one if necessary.
+func (c *cluster) connection(ctx context.Context, deadline instant) (*connection, error) {
+	for ctx.Err() == nil && c.ctx.Err() == nil {
+		c.mutex.Lock()
+		if current := c.current; current != nil && current.failure() == nil {
+			c.mutex.Unlock()
+			return current, nil
+		}
+		if c.connecting == nil {
+			c.connecting = &connecting{done: make(chan struct{})}
+			go c.connect(c.connecting)
+		}
+		search := c.connecting
+		c.mutex.Unlock()
+		if !pause(ctx, deadline-now(), search.done) {
+			break
+		} else if isRejection(search.err) {
+			return nil, search.err
+		}
+	}
+	return nil, c.interruption(ctx)
+}
+
+func (c *cluster) connect(search *connecting) {
+	ctx, cancel := context.WithTimeout(c.ctx, longer(c.timeout, silenceMax))
 	defer cancel()
-	targets, err := net.DefaultResolver.LookupHost(lookup, host)
-	for index, address := range targets {
-		targets[index] = net.JoinHostPort(address, port)
-	}
-	sort.SliceStable(targets, func(a, b int) bool {
-		return c.members.failedAt(targets[a]).Before(c.members.failedAt(targets[b]))
-	})
-	for _, target := range targets {
-		link, failure := c.open(ctx, node, target, patience)
-		if failure == nil || ctx.Err() != nil {
-			return link, failure
-		}
-		c.members.suspect(target)
-		// A node that may still answer counts most, and an address without a node least.
-		if err == nil || isDown(err) || isRejection(err) && !isDown(failure) {
-			err = failure
-		}
-	}
-	return nil, err
-}
-
-func (c *cluster) open(
-	ctx context.Context, node, target string, patience time.Duration,
-) (*connection, error) {
-	raw, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, "tcp", target)
-	if err != nil {
-		return nil, err
-	}
-	interrupt := func() error { return c.interruption(ctx) }
-	socket := &socket{Conn: raw, patience: patience, interrupt: interrupt}
-	link := newConnection(node, target, socket, c.logins.current())
-	reply, err := link.logIn(c.name)
-	if err == nil {
-		err = c.members.admit(node, reply, link.login)
-	}
-	if err != nil {
-		link.Close()
-		return nil, err
-	}
-	return link, nil
-}
-
-// discard closes a connection that has failed, and blames its address unless the caller gave up.
-func (c *cluster) discard(ctx context.Context, link *connection) {
-	link.Close()
-	if ctx.Err() == nil {
-		c.members.suspect(link.target)
-	}
-}
-
-func (c *cluster) takeIdle() (link *connection) {
+	connection, err := c.dialer.connect(ctx, resp2)
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if last := len(c.idle) - 1; last >= 0 {
-		link, c.idle = c.idle[last], c.idle[:last]
+	if c.current, c.connecting, search.err = connection, nil, err; err == nil && c.ctx.Err() != nil {
+		connection.close(ErrClosed)
 	}
-	return link
+	close(search.done)
 }
 
-// close closes the idle connections, and makes the calls on the others fail.
+// leave sends later commands to another node. Commands that are under way still get their replies.
+func (c *cluster) leave(failed *connection, err error) {
+	c.mutex.Lock()
+	isCurrent := c.current == failed
+	if isCurrent {
+		c.dialer.noteFailure(failed.endpoint, err)
+		open := []*connection{failed}
+		for _, older := range c.draining {
+			if older.failure() == nil {
+				open = append(open, older)
+			}
+		}
+		c.current, c.draining = nil, open
+		failed.drain()
+	}
+	c.mutex.Unlock()
+	if isCurrent && isTimeout(err) {
+		c.onSilence()
+	}
+}
+
+// close fails all commands with ErrClosed.
 func (c *cluster) close() {
-	c.isClosed.Store(true)
-	for link := c.takeIdle(); link != nil; link = c.takeIdle() {
-		link.Close()
+	c.cancel()
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	for _, connection := range append(c.draining, c.current) {
+		if connection != nil {
+			connection.close(ErrClosed)
+		}
 	}
 }

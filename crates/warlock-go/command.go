@@ -1,66 +1,66 @@
 package warlock
 
 import (
-	"fmt"
+	"math"
+	"math/big"
+	"reflect"
 	"strconv"
-	"strings"
+	"time"
 )
 
 // A command is its name and its arguments.
 type command []string
 
-// reads change nothing, so they need no serial.
-var reads = setOf(`
-	bitcount bitfield_ro bitpos dbsize digest dump eval_ro evalsha_ro exists expiretime fcall_ro
-	feed.list geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit
-	getrange hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan
-	hstrlen httl hvals key.prefix key.range keys lcs lindex llen lock.check lock.info lock.list
-	lock.queue lock.scan lpos lrange mget object pexpiretime pfcount pttl randomkey scan scard
-	sdiff session.info session.list session.scan sinter sintercard sismember smembers smismember
-	sort_ro srandmember sscan strlen substr sunion touch ttl type xinfo xlen xpending xrange xread
-	xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember zrange
-	zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan
-	zscore zunion
-`)
-
-// onAllKeys concern keys that they do not name.
-var onAllKeys = setOf(`dbsize flushall flushdb key.prefix key.range keys randomkey scan swapdb`)
-
 func commandOf(name string, arguments []any) (command, error) {
-	words := command{name}
+	result := append(make(command, 0, 1+len(arguments)), name)
 	for _, argument := range arguments {
-		switch value := argument.(type) {
-		case string:
-			words = append(words, value)
-		case []byte:
-			words = append(words, string(value))
-		case int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64, float32, float64:
-			words = append(words, fmt.Sprint(value))
-		default:
-			return nil, invalid("an argument is a string, []byte or a number, not %T", value)
+		encoded, ok := encode(argument)
+		if !ok {
+			return nil, invalid("an argument is a string, []byte or a number, not %T", argument)
 		}
+		result = append(result, encoded)
 	}
-	return words, nil
+	return result, nil
 }
 
-func (c command) isRead() bool      { return reads[strings.ToLower(c[0])] }
-func (c command) isOnAllKeys() bool { return onAllKeys[strings.ToLower(c[0])] }
+// encode writes numbers in plain digits, because INCRBY refuses an exponent.
+func encode(argument any) (string, bool) {
+	switch value := argument.(type) {
+	case string:
+		return value, true
+	case []byte:
+		return string(value), true
+	case *big.Int:
+		return value.String(), value != nil
+	case time.Duration:
+		return "", false // No command takes nanoseconds.
+	}
+	switch value := reflect.ValueOf(argument); {
+	case value.CanInt():
+		return decimal(value.Int()), true
+	case value.CanUint():
+		return strconv.FormatUint(value.Uint(), 10), true
+	case !value.CanFloat():
+		return "", false
+	case value.Float() == math.Trunc(value.Float()) && math.Abs(value.Float()) < 1<<63:
+		return decimal(int64(value.Float())), true
+	default:
+		return strconv.FormatFloat(value.Float(), 'f', -1, value.Type().Bits()), true
+	}
+}
+
+// inside returns the command as the last arguments of another one.
+func (c command) inside(outer ...string) command {
+	return append(append(make(command, 0, len(outer)+len(c)), outer...), c...)
+}
 
 func (c command) appendTo(output []byte) []byte {
 	output = append(strconv.AppendInt(append(output, '*'), int64(len(c)), 10), "\r\n"...)
-	for _, word := range c {
-		output = append(strconv.AppendInt(append(output, '$'), int64(len(word)), 10), "\r\n"...)
-		output = append(append(output, word...), "\r\n"...)
+	for _, argument := range c {
+		output = strconv.AppendInt(append(output, '$'), int64(len(argument)), 10)
+		output = append(append(append(output, "\r\n"...), argument...), "\r\n"...)
 	}
 	return output
 }
 
 func decimal(number int64) string { return strconv.FormatInt(number, 10) }
-
-func setOf(words string) map[string]bool {
-	set := map[string]bool{}
-	for _, word := range strings.Fields(words) {
-		set[word] = true
-	}
-	return set
-}

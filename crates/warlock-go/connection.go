@@ -2,136 +2,242 @@ package warlock
 
 import (
 	"bufio"
-	"crypto/tls"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
-	"strings"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	lookEvery    = 100 * time.Millisecond
-	lineBytesMax = 64 << 10
+	// inlineBytesMax is how many unanswered bytes fit into the buffers of any socket. Up to this
+	// limit a write cannot block, so the caller makes it.
+	inlineBytesMax = 8 << 10
+	chunkBytes     = 64 << 10
 )
 
-// A socket waits in short steps, so that a context can end a call without a goroutine. It counts
-// the steps and not the time, so a pause of this process does not look like a silent node.
-type socket struct {
-	net.Conn
-	patience  time.Duration // The silence that is a failure.
-	interrupt func() error  // Asked after each step.
-	hasFailed bool
-}
+var errHungUp = errors.New("the node has closed the connection")
 
-func (s *socket) Read(buffer []byte) (int, error) { return s.transfer(s.Conn.Read, buffer) }
-
-func (s *socket) Write(buffer []byte) (done int, err error) {
-	for count := 0; done < len(buffer) && err == nil; done += count {
-		count, err = s.transfer(s.Conn.Write, buffer[done:])
-	}
-	return done, err
-}
-
-func (s *socket) transfer(move func([]byte) (int, error), buffer []byte) (count int, err error) {
-	defer func() { s.hasFailed = s.hasFailed || err != nil }()
-	for silence := time.Duration(0); silence < s.patience; silence += lookEvery {
-		if err := s.SetDeadline(time.Now().Add(lookEvery)); err != nil {
-			return 0, err
-		}
-		if count, err := move(buffer); !errors.Is(err, os.ErrDeadlineExceeded) {
-			return count, err
-		} else if count > 0 {
-			return count, nil
-		}
-		if err := s.interrupt(); err != nil {
-			return 0, err
-		}
-	}
-	return 0, fmt.Errorf("no answer within %v: %w", s.patience, os.ErrDeadlineExceeded)
-}
-
-// A connection speaks RESP2, and is used by one goroutine at a time.
+// A connection pipelines the requests of many goroutines. Requests that arrive during a write share
+// the next one. One goroutine reads, and wakes each caller when its replies are complete.
 type connection struct {
-	*socket
-	node, target   string // The node as it was named, and the address that this name led to.
-	login          login
-	began, greeted time.Time
-	output         io.Writer
-	input          *bufio.Reader
+	endpoint endpoint
+	login    login
+	protocol protocol
+	socket   net.Conn
+	stream   io.ReadWriter // The socket, or TLS over it.
+	closed   chan struct{}
+	callers  atomic.Int32
+	greeted  atomic.Int64 // The instant of the last HELLO.
+	// silence counts ticks and not time, so a pause of this process does not blame the node.
+	silence atomic.Int64
+
+	mutex                     sync.Mutex
+	pending                   []*request
+	output, spare             []byte
+	queued, written, answered int64 // Offsets in the stream of requests.
+	isWriting, isTimed        bool
+	isDraining                bool
+	err                       error
 }
 
-func newConnection(node, target string, socket *socket, login login) *connection {
-	var stream io.ReadWriter = socket
-	if login.tls != nil {
-		config := login.tls.Clone()
-		if config.ServerName == "" {
-			config.ServerName = hostOf(node)
-		}
-		stream = tls.Client(socket, config)
+// A request is a batch of commands that waits for its replies.
+type request struct {
+	replies    []any // The capacity is the number of commands.
+	end        int64
+	silenceMax time.Duration
+	done       chan struct{}
+	err        error
+}
+
+// roundTrip sends commands in one piece, and returns their replies. The connection fails if they
+// are its oldest request and the node is silent for silenceMax.
+func (c *connection) roundTrip(
+	ctx context.Context, silenceMax time.Duration, commands ...command,
+) (replies []any, wasSent bool, err error) {
+	isShared := c.callers.Add(1) > 1
+	defer c.callers.Add(-1)
+	r := &request{
+		replies: make([]any, 0, len(commands)), silenceMax: silenceMax, done: make(chan struct{}),
 	}
-	now, input := time.Now(), bufio.NewReaderSize(stream, lineBytesMax)
-	return &connection{socket, node, target, login, now, now, stream, input}
+	mustWrite, err := c.enqueue(r, commands)
+	if err != nil {
+		return nil, false, err
+	}
+	if mustWrite {
+		if isShared {
+			runtime.Gosched() // Goroutines that are ready add their requests to this write.
+		}
+		c.flush(true)
+	}
+	select {
+	case <-r.done:
+		return r.replies, true, r.err
+	case <-ctx.Done():
+		return nil, true, ctx.Err()
+	}
 }
 
-// exchange sends the commands in one piece. It returns the first error among the replies, which in
-// a transaction is the cause of the others, or else the last reply.
-func (c *connection) exchange(commands ...command) (result any, err error) {
-	output := make([]byte, 0, 512)
+func (c *connection) enqueue(r *request, commands []command) (mustWrite bool, err error) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.err != nil {
+		return false, c.err
+	}
+	before := len(c.output)
 	for _, command := range commands {
-		output = command.appendTo(output)
+		c.output = command.appendTo(c.output)
 	}
-	if _, err := c.output.Write(output); err != nil {
-		return nil, err
+	c.queued += int64(len(c.output) - before)
+	if r.end, c.pending = c.queued, append(c.pending, r); len(c.pending) == 1 {
+		c.silence.Store(0)
 	}
-	for range commands {
-		reply, err := readReply(c.input, 0)
-		if errors.Is(err, io.EOF) {
-			return nil, errors.New("it closed the connection")
-		} else if err != nil {
-			return nil, err
-		}
-		if errorOf(result) == nil {
-			result = reply
-		}
+	if !c.isTimed {
+		c.isTimed = true
+		time.AfterFunc(tick, c.checkSilence)
 	}
-	return result, nil
+	mustWrite, c.isWriting = !c.isWriting, true
+	return mustWrite, nil
 }
 
-func hello() command { return command{"HELLO", "2", "IDENTIFY", "warlock-go"} }
+// flush writes until the output is empty. A caller leaves a write that may block to a goroutine.
+func (c *connection) flush(isCaller bool) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	for len(c.output) > 0 && c.err == nil {
+		if isCaller && c.queued-c.answered > inlineBytesMax {
+			go c.flush(false)
+			return
+		}
+		batch := c.output
+		c.output, c.spare = c.spare, nil
+		for rest := batch; len(rest) > 0 && c.err == nil; {
+			rest = rest[c.writeChunkLocked(rest):]
+		}
+		if cap(batch) <= chunkBytes {
+			c.spare = batch[:0]
+		}
+	}
+	c.isWriting = false
+}
 
-// logIn returns the reply to HELLO.
-func (c *connection) logIn(name string) (any, error) {
-	login, greeting := c.login, append(hello(), "SETNAME", name)
-	if login.password != "" && login.user == "" {
-		login.user = "default"
+func (c *connection) writeChunkLocked(data []byte) int {
+	if len(data) > chunkBytes {
+		data = data[:chunkBytes]
 	}
-	if login.password != "" || login.user != "" && !login.hasCertificate() {
-		greeting = append(greeting, "AUTH", login.user, login.password)
+	c.mutex.Unlock()
+	count, err := c.stream.Write(data)
+	c.mutex.Lock()
+	if err != nil {
+		c.closeLocked(err)
+	} else if len(c.pending) > 0 && c.pending[0].end > c.written {
+		c.silence.Store(0) // The node cannot answer a request that it is still receiving.
 	}
-	reply, err := c.exchange(greeting)
-	switch {
-	case err != nil && c.hasFailed:
-		return nil, err
-	case err != nil && strings.HasSuffix(err.Error(), "tls: access denied"):
-		// A node that has just started gets its certificate in a moment.
-		return nil, fmt.Errorf("it has no certificate yet; check that the cluster has TLS: %w", err)
-	case err != nil && login.tls != nil:
-		advice := "check that the cluster has TLS, the CA, and the client certificate"
-		return nil, fail(ErrRejected, err, "TLS with %s fails; %s: %v", c.node, advice, err)
-	case err != nil:
-		return nil, fail(ErrRejected, err, "%s: %v", c.node, err)
-	case isError(reply, "NOAUTH"):
-		return nil, fail(ErrRejected, errorOf(reply), "%s needs a login: give credentials", c.node)
-	case isDenial(reply):
-		return nil, fail(ErrRejected, errorOf(reply), "%s: %s", c.node, string(reply.(ServerError)))
-	case isError(reply, "ERR Syntax", "ERR unknown"):
-		return nil, fail(ErrRejected, nil, "%s is not a node of Warlock", c.node)
-	case errorOf(reply) == nil && login.user != "" && text(field(reply, "user")) != login.user:
-		advice := "check that the user is on, and that tls-auth-clients-user is CN"
-		return nil, fail(ErrRejected, ErrDenied, "the certificate does not log in: %s", advice)
+	c.written += int64(count)
+	return count
+}
+
+func (c *connection) checkSilence() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if len(c.pending) == 0 {
+		c.isTimed = false
+	} else if limit := c.pending[0].silenceMax; c.silence.Add(int64(tick)) > int64(limit) {
+		limit = limit.Round(time.Millisecond)
+		c.closeLocked(fmt.Errorf("no answer within %v: %w", limit, os.ErrDeadlineExceeded))
+	} else {
+		time.AfterFunc(tick, c.checkSilence)
 	}
-	return reply, errorOf(reply)
+}
+
+// Read counts all received bytes as a sign of life, also in the middle of a long reply.
+func (c *connection) Read(buffer []byte) (int, error) {
+	count, err := c.stream.Read(buffer)
+	c.silence.Store(0)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errHungUp
+	}
+	return count, err
+}
+
+// receive delivers replies and pushes until the connection closes.
+func (c *connection) receive() {
+	input := bufio.NewReaderSize(c, lineBytesMax)
+	for {
+		reply, err := readReply(input, 0)
+		if message, isPush := reply.(push); isPush && c.protocol.onPush != nil {
+			c.protocol.onPush(message)
+		} else if err == nil {
+			err = c.deliver(reply)
+		}
+		if err != nil {
+			c.close(err)
+			return
+		}
+	}
+}
+
+func (c *connection) deliver(reply any) error {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if len(c.pending) == 0 {
+		// A node that refuses a connection says why before any request.
+		if err := errorOf(reply); err != nil {
+			return err
+		}
+		return errProtocol
+	}
+	r := c.pending[0]
+	if r.replies = append(r.replies, reply); len(r.replies) == cap(r.replies) {
+		c.pending[0], c.pending, c.answered = nil, c.pending[1:], r.end
+		close(r.done)
+	}
+	if c.isDraining && len(c.pending) == 0 {
+		return net.ErrClosed
+	}
+	return nil
+}
+
+// drain closes the connection once all requests have their replies.
+func (c *connection) drain() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.isDraining = true; len(c.pending) == 0 {
+		c.closeLocked(net.ErrClosed)
+	}
+}
+
+// close fails all requests with the error.
+func (c *connection) close(err error) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.closeLocked(err)
+}
+
+func (c *connection) closeLocked(err error) {
+	if c.err != nil {
+		return
+	}
+	for _, r := range c.pending {
+		r.err = err
+		close(r.done)
+	}
+	c.err, c.pending, c.output = err, nil, nil
+	close(c.closed)
+	c.socket.Close()
+}
+
+// failure returns why the connection has closed, or nil while it is open.
+func (c *connection) failure() error {
+	select {
+	case <-c.closed:
+		return c.err
+	default:
+		return nil
+	}
 }

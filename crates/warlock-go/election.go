@@ -2,11 +2,12 @@ package warlock
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 )
 
-const observeEvery = 250 * time.Millisecond
+const observeInterval = 250 * time.Millisecond
 
 // Leader is the holder of an election's lock. The zero value stands for nobody.
 type Leader struct {
@@ -18,7 +19,7 @@ type Leader struct {
 
 // Candidate makes an acquisition a campaign in the election of the lock's name. Observers see this
 // text, such as an address, while the lock is held.
-func Candidate(name string) LockOption { return func(t *terms) { t.label = name } }
+func Candidate(name string) LockOption { return func(o *lockOptions) { o.label = name } }
 
 // Leader returns who leads an election now.
 func (c *Client) Leader(ctx context.Context, election string) (Leader, error) {
@@ -30,18 +31,26 @@ func (c *Client) Leader(ctx context.Context, election string) (Leader, error) {
 	return Leader{owner, integer(field(holder, "token"))}, err
 }
 
-// Observe calls tell with the leader of an election, and again after each change that it sees. It
-// asks four times a second, and returns the first error: that of tell, of the context, or of a
-// question.
-func (c *Client) Observe(ctx context.Context, election string, tell func(Leader) error) error {
-	for told := (Leader{Token: -1}); ctx.Err() == nil; pause(ctx, observeEvery, nil) {
+// Observe calls report with the leader of an election, and again after each change that it sees.
+// Observe asks four times a second, and outlasts outages. The result is the first other error: of
+// report, of the context, or of the cluster.
+func (c *Client) Observe(ctx context.Context, election string, report func(Leader) error) error {
+	for last := (Leader{Token: -1}); ctx.Err() == nil; pause(ctx, observeInterval, nil) {
 		leader, err := c.Leader(ctx, election)
-		if err == nil && leader != told {
-			told, err = leader, tell(leader)
+		if errors.Is(err, ErrUnavailable) {
+			continue
+		} else if err == nil && leader != last {
+			last, err = leader, report(leader)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
+}
+
+// holderOf returns the oldest holder of a lock, or nil.
+func (c *Client) holderOf(ctx context.Context, name string) (any, error) {
+	info, err := c.cluster.query(ctx, "LOCK.QUEUE", name, "LIMIT", "0", "1")
+	return element(field(info, "holders"), 0), err
 }

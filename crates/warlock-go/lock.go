@@ -6,42 +6,41 @@ import (
 	"time"
 )
 
-const (
-	brokenOff = "its holder has failed"
-	overdue   = "it was held for longer than MaxHold"
-	revoked   = "it was force-released or has expired, or the user may not read its name"
+var (
+	brokenOff       = loss{reason: "its holder has failed"}
+	overdue         = loss{reason: "it was held for longer than MaxHold"}
+	releasedByToken = loss{reason: "somebody has released it with its token"}
+	unknownEnd      = loss{reason: "it was forced or has expired while the client was not connected"}
 )
 
 // Lock is one grant of a lock. The client renews it until it is released or lost.
 type Lock struct {
 	session *Session
-	terms   terms
+	options lockOptions
 	owner   string
 	ctx     context.Context
-	news    chan struct{} // Rings for the waiter.
+	changed chan struct{} // Wakes the waiter.
 
-	// The session's mutex guards the rest.
+	// The session's mutex guards the rest. Replies and the stream tell of grants in any order, but
+	// tokens only grow.
 	token          int64 // The grant that the application has, or 0 while it waits.
-	granted, ended int64 // The greatest tokens with such news.
-	mustAsk        bool  // Whether the request may be missing from the queue.
-	taken, stopped time.Time
-	loss           string
+	granted, ended int64 // The highest tokens that were granted, and that have ended.
+	grantTime      int64 // The log time of the grant.
+	endCause       loss  // Why the highest token has ended.
+	taken          instant
+	mustRepeat     bool // Whether the request may be missing from the queue.
+	isDoubtful     bool // Whether an attempt of the request had no reply.
+	isAbandoned    bool // Whether the wait has ended without a grant.
+	isStopped      bool
 	isReleased     bool
+	loss           loss
 	cancels        []context.CancelFunc
-}
-
-func newLock(session *Session, terms terms, owner string) *Lock {
-	ctx, cancel := context.WithCancel(context.Background())
-	return &Lock{
-		session: session, terms: terms, owner: owner, ctx: ctx,
-		news: make(chan struct{}, 1), cancels: []context.CancelFunc{cancel},
-	}
 }
 
 // WithLock runs work under a lock, and then releases it, also after a panic. The context of work
 // ends with ctx, when the lock is lost, and before the lock is freed.
 //
-// It returns the error of work. If the lock has not lasted, the error matches ErrLost.
+// The result is the error of work. If the lock has not lasted, the error matches ErrLost.
 func (c *Client) WithLock(
 	ctx context.Context, name string, work func(context.Context, *Lock) error, options ...LockOption,
 ) error {
@@ -59,7 +58,7 @@ func (c *Client) WithLock(
 func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.session.mutex.Lock()
-	if l.cancels = append(l.cancels, cancel); !l.stopped.IsZero() {
+	if l.cancels = append(l.cancels, cancel); l.isStopped {
 		cancel()
 	}
 	l.session.mutex.Unlock()
@@ -68,12 +67,14 @@ func (l *Lock) run(ctx context.Context, work func(context.Context, *Lock) error)
 		if hasReturned && err == nil {
 			return
 		}
-		loss := l.release(brokenOff, l.session.cluster.patience)
-		if err != nil && loss != "" && loss != brokenOff && !errors.Is(err, ErrLost) {
-			err = fail(ErrLost, err, "lock %q: %s: %v", l.terms.names[0], loss, err)
+		why := l.release(brokenOff, l.session.client.answerTimeout)
+		if err != nil && why.reason != "" && why != brokenOff && !errors.Is(err, ErrLost) {
+			err = l.lost(loss{why.reason + ": " + detail(err), err})
 		}
 	}()
-	err = work(ctx, l)
+	if err = l.Err(); err == nil {
+		err = work(ctx, l)
+	}
 	hasReturned = true
 	return err
 }
@@ -87,26 +88,25 @@ func (l *Lock) Owner() string { return l.owner }
 // Context ends when the lock is lost, and before it is freed. Err then tells why.
 func (l *Lock) Context() context.Context { return l.ctx }
 
-// Err returns nil while the lock is held, and then an error that matches ErrLost. It reads the
-// clock, so it is right at once after a pause of the process.
+// Err returns nil while the lock is held, and then an error that matches ErrLost and tells why. Err
+// reads the clock, so it is right at once after a pause of the process.
 func (l *Lock) Err() error {
 	l.session.mutex.Lock()
 	defer l.session.mutex.Unlock()
-	if l.checkLocked(); l.stopped.IsZero() {
+	if l.checkLocked(); !l.isStopped {
 		return nil
-	}
-	if l.loss == "" {
-		return l.lost("it was released")
+	} else if l.loss.reason == "" {
+		return l.lost(loss{reason: "it was released"})
 	}
 	return l.lost(l.loss)
 }
 
-// Release frees the lock. It fails only if the lock has not lasted, with ErrLost. If no node
+// Release frees the lock, and fails only if the lock has not lasted, with ErrLost. If no node
 // answers within the client's timeout, the release goes on in the background. Further calls do
 // nothing.
 func (l *Lock) Release() error {
-	if loss := l.release("", forever); loss != "" {
-		return l.lost(loss)
+	if why := l.release(loss{}, forever); why.reason != "" {
+		return l.lost(why)
 	}
 	return nil
 }
@@ -114,139 +114,191 @@ func (l *Lock) Release() error {
 // Do has the cluster execute a data command or a script exactly once, and only while the token
 // holds the lock. An argument is a string, a []byte or a number.
 func (l *Lock) Do(ctx context.Context, name string, arguments ...any) (Reply, error) {
-	words, err := commandOf(name, arguments)
+	command, err := commandOf(name, arguments)
 	if err != nil {
 		return Reply{}, err
 	}
-	return l.do(ctx, words)
+	return l.do(ctx, command)
 }
 
-func (l *Lock) do(ctx context.Context, words command) (Reply, error) {
-	if err := l.Err(); err != nil {
+func (l *Lock) do(ctx context.Context, command command) (Reply, error) {
+	s, err := l.session, l.Err()
+	if err != nil {
 		return Reply{}, err
 	}
 	var reply any
-	var err error
-	if lanes := l.session.client.lanes; !words.isRead() {
-		reply, err = lanes.call(ctx, l.guard(words))
-	} else if err = lanes.settle(ctx); err == nil {
-		reply, err = l.session.cluster.query(ctx, l.guard(words)...)
-	}
-	// A command can also be refused for another token, which is its own affair.
-	isFenced := isError(reply, "FENCED token "+decimal(l.token)+" ")
-	if isFenced {
-		l.stop(revoked)
-	}
-	if (isFenced || errors.Is(err, ErrUnavailable)) && l.Err() != nil {
-		return Reply{}, l.Err()
+	guarded := command.inside("LOCK.GUARD", l.name(), decimal(l.token))
+	if !s.client.isRead(command) {
+		reply, err = s.execute(ctx, guarded)
+	} else if err = s.settle(ctx); err == nil {
+		reply, err = s.cluster.query(ctx, guarded...)
 	}
 	if err == nil {
 		err = errorOf(reply)
 	}
-	if err != nil {
-		return Reply{}, err
+	if err == nil {
+		return Reply{reply}, nil
 	}
-	return Reply{reply}, nil
+	// The command itself may be refused for another token. The stream tells whether the lock lasts.
+	isFenced := hasCode(err, "FENCED")
+	if isFenced {
+		s.awaitRenewal(ctx, s.requestRenewal(), s.cluster.timeout)
+	}
+	if isFenced || errors.Is(err, ErrUnavailable) || err == context.Canceled {
+		if lost := l.Err(); lost != nil {
+			err = lost
+		}
+	}
+	return Reply{}, err
 }
 
-func (l *Lock) guard(words command) command {
-	return append(command{"LOCK.GUARD", l.terms.names[0], decimal(l.token)}, words...)
-}
-
-// release returns the loss, if there was one. The reason is for a lock that is still held.
-func (l *Lock) release(reason string, timeout time.Duration) string {
-	isFirst, loss := l.beginRelease(reason)
-	if !isFirst {
-		return loss
+// release frees the lock, and returns its loss. The holder of a lock that lasts is told why.
+func (l *Lock) release(why loss, timeout time.Duration) loss {
+	isFirst, before := l.beginRelease(why)
+	if isFirst && !l.free(timeout) && before == why {
+		return l.noteFenced()
 	}
-	ctx, cancel := context.WithTimeout(l.session.ctx, timeout)
-	defer cancel()
-	if !l.giveUp(ctx, true) && (loss == "" || loss == brokenOff) {
-		return l.noteRevocation()
-	}
-	return loss
+	return before
 }
 
 // beginRelease tells work that still runs, before the lock is freed.
-func (l *Lock) beginRelease(reason string) (isFirst bool, loss string) {
+func (l *Lock) beginRelease(why loss) (isFirst bool, _ loss) {
 	l.session.mutex.Lock()
 	defer l.session.mutex.Unlock()
 	l.checkLocked()
-	l.stopLocked(reason)
+	l.stopLocked(why)
 	isFirst, l.isReleased = !l.isReleased, true
 	return isFirst, l.loss
 }
 
-// noteRevocation records a loss that only the release has shown.
-func (l *Lock) noteRevocation() string {
-	l.session.mutex.Lock()
-	defer l.session.mutex.Unlock()
-	l.loss = revoked
-	return revoked
-}
-
-// giveUp ends the request, or leaves that to the session. It returns false if the cluster says that
-// the grant had ended before.
-func (l *Lock) giveUp(ctx context.Context, mayBeKnown bool) bool {
-	s, hasLasted, err := l.session, true, error(nil)
-	if mayBeKnown && s.Err() == nil {
-		hasLasted, err = s.giveUp(ctx, l.claim())
-	}
+// free sends the release, and returns false if the grant had ended before. Without an answer in
+// time, the release goes on in the background.
+func (l *Lock) free(timeout time.Duration) (hasLasted bool) {
+	s := l.session
+	release := command{"LOCK.RELEASE", l.name(), decimal(l.token), "SESSION", s.id}
 	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	s.retireLocked(l, err != nil)
-	return hasLasted
+	hasEnded := l.ended >= l.token
+	if l.loss == overdue {
+		release = append(release, "OVERDUE")
+	}
+	s.mutex.Unlock()
+	if hasEnded {
+		l.retire()
+		return false
+	}
+	ctx := s.ctx
+	if timeout != forever {
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		ctx = limited
+	}
+	response, err := s.cluster.send(ctx, release)
+	if err == nil {
+		err = errorOf(response.reply())
+	}
+	if s.isEndedBy(err) || hasCode(err, "FENCED") {
+		if !response.wasUnknown {
+			s.awaitRenewal(ctx, s.requestRenewal(), s.client.answerTimeout) // For the cause.
+		}
+		// An attempt whose reply was lost may have ended the grant, unless the stream knows better.
+		why := l.retire()
+		return response.wasUnknown && (why == loss{} || why == unknownEnd || why == releasedByToken)
+	}
+	if l.retire(); err != nil {
+		go s.giveBack(release)
+	}
+	return true
 }
 
-func (l *Lock) stop(loss string) {
+// giveBack repeats a release until it has an answer, or the session ends.
+func (s *Session) giveBack(release command) {
+	if _, err := s.insist(s.ctx, release); err != nil && !hasCode(err, "FENCED") {
+		s.mutex.Lock()
+		defer s.mutex.Unlock()
+		s.hasOrphan = true
+	}
+}
+
+// retire takes the request out of its session, and returns what the stream has said of its end.
+func (l *Lock) retire() loss {
 	l.session.mutex.Lock()
 	defer l.session.mutex.Unlock()
-	l.stopLocked(loss)
+	l.retireLocked()
+	if l.ended < l.token {
+		return loss{}
+	}
+	return l.endCause
+}
+
+func (l *Lock) retireLocked() {
+	l.session.used = now()
+	delete(l.session.requests, l.owner)
+}
+
+// noteFenced records a loss that only the release or the commit has shown.
+func (l *Lock) noteFenced() loss {
+	l.session.mutex.Lock()
+	defer l.session.mutex.Unlock()
+	if l.loss = l.session.loss; l.ended >= l.token {
+		l.loss = l.endCause
+	} else if l.loss.reason == "" {
+		l.loss = unknownEnd
+	}
+	return l.loss
 }
 
 // stopLocked sets the signal, which is never taken back. The loss is empty for a release.
-func (l *Lock) stopLocked(loss string) {
-	if l.stopped.IsZero() {
-		l.stopped, l.loss = time.Now(), loss
+func (l *Lock) stopLocked(why loss) {
+	if !l.isStopped {
+		l.isStopped, l.loss = true, why
 		for _, cancel := range l.cancels {
 			cancel()
 		}
-		ring(l.news)
+		notify(l.changed)
 	}
 }
 
 func (l *Lock) checkLocked() {
-	if l.session.lastsLocked() && l.token != 0 && elapsed(l.taken) >= l.terms.maxHold {
-		l.stopLocked(overdue)
+	if l.session.lastsLocked() {
+		l.checkHoldLocked()
 	}
 }
 
-// noteEndLocked records that a grant has ended, or with the token 0 the wait.
-func (l *Lock) noteEndLocked(token int64) {
+// checkHoldLocked counts the longest hold from the grant in the log, however late it was heard of.
+func (l *Lock) checkHoldLocked() {
+	if s := l.session; l.token != 0 && l.options.maxHold != forever {
+		granted := s.renewed + time.Duration(l.grantTime-s.logTime)*time.Millisecond
+		if now()-shorter(granted, l.taken) >= l.options.maxHold {
+			l.stopLocked(overdue)
+		}
+	}
+}
+
+func (l *Lock) noteGrantLocked(token, logTime int64) {
+	if token > l.granted && l.token == 0 {
+		l.granted, l.grantTime = token, logTime
+		notify(l.changed)
+	}
+}
+
+// noteEndLocked records that no token up to this one holds the lock for the request.
+func (l *Lock) noteEndLocked(token int64, why loss) {
 	if token > l.ended {
-		l.ended = token
+		l.ended, l.endCause = token, why
 	}
 	if l.token != 0 && l.token <= l.ended {
-		l.stopLocked(revoked)
+		l.stopLocked(l.endCause)
+		l.retireLocked()
 	}
-	l.mustAsk = true
-	ring(l.news)
 }
 
-// grantLocked returns the token that holds for all that is known, or 0.
-func (l *Lock) grantLocked() int64 {
-	token := l.token
-	if token == 0 {
-		token = l.granted
-	}
-	if token <= l.ended {
-		return 0
-	}
-	return token
+func (l *Lock) noteAbsenceLocked() {
+	l.mustRepeat = true
+	notify(l.changed)
 }
 
-func (l *Lock) claim() claim { return claim{l.terms.names[0], l.owner, l.token} }
+func (l *Lock) name() string { return l.options.names[0] }
 
-func (l *Lock) lost(reason string) error {
-	return fail(ErrLost, nil, "lock %q: %s", l.terms.names[0], reason)
+func (l *Lock) lost(why loss) error {
+	return fail(ErrLost, why.cause, "lock %q: %s", l.name(), why.reason)
 }

@@ -6,22 +6,19 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 )
 
-const suspectsMax = 64
+const votersMax = 64
 
-// members knows the nodes of one cluster, and chooses among them.
+// members knows the nodes of one cluster.
 type members struct {
 	given     []string
 	discovers bool
 
 	mutex     sync.Mutex
-	preferred string
 	clusterID string
 	view      int64
 	learned   []string
-	failures  map[string]time.Time // By target.
 }
 
 func newMembers(addresses []string, discovers bool) (*members, error) {
@@ -30,55 +27,24 @@ func newMembers(addresses []string, discovers bool) (*members, error) {
 	}
 	for _, address := range addresses {
 		if hostOf(address) == "" {
-			// It is not quoted, because a URL may hold a password.
+			// The address is not quoted, because a URL may hold a password.
 			return nil, invalid("an address is HOST:PORT, with an IPv6 host in brackets")
 		}
 	}
-	given, failures := append([]string{}, addresses...), map[string]time.Time{}
-	return &members{given: given, discovers: discovers, preferred: given[0], failures: failures}, nil
+	return &members{given: append([]string{}, addresses...), discovers: discovers}, nil
 }
 
-// nodes lists all nodes in the order in which to try them.
+// nodes lists the given nodes, and then the discovered ones.
 func (m *members) nodes() []string {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	nodes := append([]string{}, m.given...)
 	for _, node := range m.learned {
-		if indexOf(nodes, node) < 0 {
+		if !contains(nodes, node) {
 			nodes = append(nodes, node)
 		}
 	}
-	if first := indexOf(nodes, m.preferred); first > 0 {
-		return append(nodes[first:], nodes[:first]...)
-	}
 	return nodes
-}
-
-func (m *members) prefer(node string) {
-	m.mutex.Lock()
-	defer m.mutex.Unlock()
-	m.preferred = node
-}
-
-// suspect makes an address the last choice among those of its name.
-func (m *members) suspect(target string) {
-	m.mutex.Lock()
-	defer m.mutex.Unlock()
-	if len(m.failures) >= suspectsMax {
-		m.failures = map[string]time.Time{}
-	}
-	m.failures[target] = time.Now()
-}
-
-func (m *members) failedAt(target string) time.Time {
-	m.mutex.Lock()
-	defer m.mutex.Unlock()
-	return m.failures[target]
-}
-
-// leadsTo tells whether a connection is one to the node, at an address that has not failed since.
-func (m *members) leadsTo(c *connection, node string) bool {
-	return c.node == node && m.failedAt(c.target).Before(c.began)
 }
 
 // admit checks that a node is of the cluster that answered first, and learns its voters.
@@ -87,18 +53,23 @@ func (m *members) admit(node string, hello any, login login) error {
 	defer m.mutex.Unlock()
 	id := text(field(hello, "cluster_id"))
 	if id == "" {
-		return errors.New("it has not joined a cluster yet")
+		return errors.New("the node has not joined a cluster yet")
 	}
 	if m.clusterID != "" && m.clusterID != id {
-		return fail(ErrRejected, nil, "%s belongs to another cluster than the node that answered "+
+		return rejected(nil, "%s belongs to another cluster than the node that answered "+
 			"first; if the cluster was replaced or restored, create a new client", node)
+	}
+	if integer(field(hello, "feature_version")) < featureVersion {
+		return rejected(nil, "%s is too old: this library needs Warlock 0.7.0 and feature version "+
+			"%d on all nodes; finish the upgrade, see `warlock-admin upgrade status`",
+			node, featureVersion)
 	}
 	m.clusterID = id
 	// A node that is cut off still names the members of its time.
 	if view := integer(field(hello, "view")); m.discovers && view >= m.view {
 		var learned []string
 		for _, value := range list(field(hello, "voters")) {
-			if isUsable(text(value), node, login) {
+			if len(learned) < votersMax && isUsable(text(value), node, login) {
 				learned = append(learned, text(value))
 			}
 		}
@@ -137,11 +108,11 @@ func isLoopback(address string) bool {
 	return hostOf(address) == "localhost" || net.ParseIP(hostOf(address)).IsLoopback()
 }
 
-func indexOf(words []string, wanted string) int {
-	for index, word := range words {
-		if word == wanted {
-			return index
+func contains(values []string, wanted string) bool {
+	for _, value := range values {
+		if value == wanted {
+			return true
 		}
 	}
-	return -1
+	return false
 }

@@ -12,10 +12,14 @@ import (
 
 const (
 	bulkBytesMax = 512 << 20
+	lineBytesMax = 64 << 10
 	nestingMax   = 1024
 )
 
-var errProtocol = errors.New("it does not speak the Redis protocol: use the client port")
+var errProtocol = errors.New("the server does not speak the Redis protocol: use the client port")
+
+// A push is a message of RESP3 that answers no command.
+type push []any
 
 // Reply is the result of a command.
 type Reply struct{ value any }
@@ -48,7 +52,8 @@ func (r Reply) List() (elements []Reply) {
 	return elements
 }
 
-// readReply returns nil, a string, an int64, a ServerError, or a slice of these.
+// readReply returns nil, a string, an int64, a ServerError, a slice of these, or a push. A map
+// becomes a slice of its keys and values in turn.
 func readReply(input *bufio.Reader, depth int) (any, error) {
 	line, err := input.ReadSlice('\n')
 	if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
@@ -61,12 +66,14 @@ func readReply(input *bufio.Reader, depth int) (any, error) {
 	switch kind {
 	case '+':
 		return rest, nil
+	case '_':
+		return nil, nil
 	case '-':
 		return ServerError(rest), nil
 	}
 	number, err := strconv.ParseInt(rest, 10, 64)
 	switch {
-	case err != nil || !strings.ContainsRune(":$*", rune(kind)):
+	case err != nil || !strings.ContainsRune(":$*%>", rune(kind)):
 		return nil, errProtocol
 	case kind == ':':
 		return number, nil
@@ -74,6 +81,13 @@ func readReply(input *bufio.Reader, depth int) (any, error) {
 		return nil, nil
 	case number > bulkBytesMax:
 		return nil, errProtocol
+	case kind == '%':
+		number *= 2
+	case kind == '$' && int(number)+2 <= input.Buffered():
+		buffered, _ := input.Peek(int(number))
+		value := string(buffered)
+		_, err := input.Discard(int(number) + 2)
+		return value, err
 	case kind == '$':
 		// Memory grows with what arrives, and not with what is announced.
 		var text bytes.Buffer
@@ -90,6 +104,9 @@ func readReply(input *bufio.Reader, depth int) (any, error) {
 		}
 		elements = append(elements, element)
 	}
+	if kind == '>' {
+		return push(elements), nil
+	}
 	return elements, nil
 }
 
@@ -98,6 +115,13 @@ func readReply(input *bufio.Reader, depth int) (any, error) {
 func list(reply any) []any {
 	elements, _ := reply.([]any)
 	return elements
+}
+
+func element(reply any, index int) any {
+	if elements := list(reply); 0 <= index && index < len(elements) {
+		return elements[index]
+	}
+	return nil
 }
 
 func text(reply any) string {

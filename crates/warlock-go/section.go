@@ -2,6 +2,7 @@ package warlock
 
 import (
 	"context"
+	"fmt"
 	"sync"
 )
 
@@ -9,18 +10,20 @@ import (
 type Section struct {
 	lock *Lock
 
-	mutex     sync.Mutex
-	writes    []command
-	mistake   error           // A write that was refused, which forbids the commit.
-	words     map[string]bool // The arguments of all writes.
-	keys      map[string]bool // The keys of the first writes, as many as resolved.
-	resolved  int
-	writesAll bool
+	mutex   sync.Mutex
+	writes  []command
+	reads   []command // Under a semaphore of several permits, the commit is checked against them.
+	refusal error     // The error of a refused write, which forbids the commit.
+	// The keys of the first writes, which the cluster is asked for only before a read.
+	keys          map[string]bool
+	resolved      int
+	writesAllKeys bool
 }
 
 // WithSection is WithLock for work that reads and writes keys of the cluster. If work returns nil,
 // its writes are committed with the release: exactly once, in one step, and only if the lock is
-// still held.
+// still held. Under a shared lock, a section cannot write. Under a semaphore of several permits, it
+// cannot write a key that it has read.
 //
 // After ErrUnknown, all writes were executed or none. After ErrPartial, one has failed and the
 // others stay. After any other error, nothing was written.
@@ -32,14 +35,14 @@ func (c *Client) WithSection(
 	if err != nil {
 		return err
 	}
-	s := &Section{lock: lock, words: map[string]bool{}, keys: map[string]bool{}}
+	s := &Section{lock: lock}
 	if err := lock.run(ctx, func(ctx context.Context, _ *Lock) error {
 		if err := work(ctx, s); err != nil {
 			return err
 		}
 		s.mutex.Lock()
 		defer s.mutex.Unlock()
-		return s.mistake
+		return s.refusal
 	}); err != nil {
 		return err
 	}
@@ -49,20 +52,18 @@ func (c *Client) WithSection(
 // Token is the fencing token of the section's lock.
 func (s *Section) Token() int64 { return s.lock.token }
 
-// Read executes a command that changes nothing, at once. It refuses a key with a collected write,
+// Read executes a command that changes nothing, at once. Read refuses a key with a collected write,
 // which it would not see.
 func (s *Section) Read(ctx context.Context, name string, arguments ...any) (Reply, error) {
 	read, err := commandOf(name, arguments)
 	if err != nil {
 		return Reply{}, err
 	}
-	if !read.isRead() {
+	if !s.lock.session.client.isRead(read) {
 		return Reply{}, invalid("%q may change data: pass it to Write", name)
 	}
-	if misses, err := s.missesWrite(ctx, read); err != nil {
+	if err := s.admitRead(ctx, read); err != nil {
 		return Reply{}, err
-	} else if misses {
-		return Reply{}, invalid("%q would not see a collected write: read before you write", name)
 	}
 	return s.lock.do(ctx, read)
 }
@@ -72,104 +73,118 @@ func (s *Section) Write(name string, arguments ...any) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	write, err := commandOf(name, arguments)
-	if err == nil {
+	if err == nil && s.lock.options.isShared {
+		err = invalid("a section under a shared lock cannot write: take the lock without Shared")
+	} else if err == nil {
 		err = s.lock.Err()
 	}
 	if err != nil {
-		s.mistake = err
+		s.refusal = err
 		return err
 	}
-	for _, word := range write[1:] {
-		s.words[word] = true
-	}
-	s.writes, s.writesAll = append(s.writes, write), s.writesAll || write.isOnAllKeys()
+	s.writes = append(s.writes, write)
 	return nil
 }
 
-func (s *Section) missesWrite(ctx context.Context, read command) (bool, error) {
+func (s *Section) admitRead(ctx context.Context, read command) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if len(s.writes) > 0 && (s.writesAll || read.isOnAllKeys()) {
-		return true, nil
-	}
-	if !hasAny(s.words, read[1:]) {
-		return false, nil
-	}
-	for ; s.resolved < len(s.writes); s.resolved++ {
-		keys, err := s.keysOf(ctx, s.writes[s.resolved])
-		if err != nil {
-			return false, err
-		}
-		for _, key := range keys {
-			s.keys[key] = true
+	if len(s.writes) > 0 {
+		if overlaps, err := s.overlapsWrites(ctx, read); err != nil {
+			return err
+		} else if overlaps {
+			return invalid("%q would not see a collected write: read before you write", read[0])
 		}
 	}
-	keys, err := s.keysOf(ctx, read)
-	return hasAny(s.keys, keys), err
+	if permits := s.lock.options.permits; permits != nil && *permits > 1 {
+		s.reads = append(s.reads, read)
+	}
+	return nil
 }
 
-// keysOf returns all arguments if the cluster does not tell.
-func (s *Section) keysOf(ctx context.Context, words command) (keys []string, err error) {
-	answer, err := s.lock.session.cluster.call(ctx, append(command{"COMMAND", "GETKEYS"}, words...))
-	if errorOf(answer.reply) != nil && !isError(answer.reply, "ERR The command has no key") {
-		return words[1:], nil
+// overlapsWrites asks for the keys of the read and of the new writes. Nil stands for all keys.
+func (s *Section) overlapsWrites(ctx context.Context, read command) (bool, error) {
+	commands := []command{read.inside("LOCK.GETKEYS")}
+	for _, write := range s.writes[s.resolved:] {
+		commands = append(commands, write.inside("LOCK.GETKEYS"))
 	}
-	for _, key := range list(answer.reply) {
-		keys = append(keys, text(key))
+	response, err := s.lock.session.cluster.send(ctx, commands...)
+	if err == nil {
+		err = firstError(response.replies)
 	}
-	return keys, err
+	if err != nil {
+		return false, err
+	}
+	if s.resolved = len(s.writes); s.keys == nil {
+		s.keys = map[string]bool{}
+	}
+	for _, keys := range response.replies[1:] {
+		s.writesAllKeys = s.writesAllKeys || keys == nil
+		for _, key := range list(keys) {
+			s.keys[text(key)] = true
+		}
+	}
+	for _, key := range list(response.replies[0]) {
+		if s.keys[text(key)] {
+			return true, nil
+		}
+	}
+	return s.writesAllKeys || response.replies[0] == nil, nil
 }
 
 func (s *Section) commit(ctx context.Context) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	lock := s.lock
+	lock, session := s.lock, s.lock.session
 	if len(s.writes) == 0 {
 		return lock.Release()
 	}
-	isFreed := false
-	defer func() {
-		cleanup, cancel := context.WithTimeout(lock.session.ctx, lock.session.cluster.patience)
-		defer cancel()
-		lock.giveUp(cleanup, !isFreed)
-	}()
-	if _, loss := lock.beginRelease(""); loss != "" {
-		return lock.lost(loss)
+	if _, why := lock.beginRelease(loss{}); why.reason != "" {
+		lock.free(session.client.answerTimeout)
+		return lock.lost(why)
 	}
-	commands := []command{{"MULTI"}}
-	for _, write := range s.writes {
-		commands = append(commands, lock.guard(write))
-	}
-	release := command{"LOCK.RELEASE", lock.terms.names[0], decimal(lock.token)}
-	reply, err := lock.session.client.lanes.call(ctx, append(commands, release, command{"EXEC"})...)
-	if err == nil {
-		err = errorOf(reply)
-	}
+	outcome, err := session.call(ctx, s.commitCommand)
 	if err != nil {
+		lock.free(session.client.answerTimeout)
 		return err
 	}
-	replies := list(reply)
-	if len(replies) != len(s.writes)+1 {
-		return fail(ErrUnknown, nil, "%d writes have %d replies", len(s.writes), len(replies))
+	defer lock.retire()
+	index := integer(element(outcome, 1))
+	switch status := text(element(outcome, 0)); status {
+	case "COMMITTED":
+		return nil
+	case "ABORTED":
+		return s.failure(ErrAborted, index, element(outcome, 2))
+	case "PARTIAL":
+		return s.failure(ErrPartial, index, element(element(outcome, 2), int(index)-1))
+	case "FENCED":
+		session.awaitRenewal(ctx, session.requestRenewal(), session.client.answerTimeout)
+		return lock.lost(lock.noteFenced())
+	default:
+		lock.free(session.client.answerTimeout)
+		return fail(ErrUnknown, nil, "the commit has the unknown status %q", status)
 	}
-	released := replies[len(s.writes)]
-	if isFreed = errorOf(released) == nil; isError(released, "FENCED") {
-		isFreed = true
-		return lock.lost(lock.noteRevocation())
-	}
-	for index, write := range s.writes {
-		if err := errorOf(replies[index]); err != nil {
-			return fail(ErrPartial, err, "write %d, %q, has failed: %v", index+1, write[0], err)
-		}
-	}
-	return nil
 }
 
-func hasAny(set map[string]bool, words []string) bool {
-	for _, word := range words {
-		if set[word] {
-			return true
-		}
+func (s *Section) commitCommand(serial, lowest string) command {
+	lock := s.lock
+	result := append(make(command, 0, 16), "LOCK.COMMIT", lock.session.id, serial, lowest)
+	result = append(result, lock.name(), decimal(lock.token))
+	for _, write := range s.writes {
+		result = append(append(result, "WRITE", decimal(int64(len(write)))), write...)
 	}
-	return false
+	for _, read := range s.reads {
+		result = append(append(result, "READ", decimal(int64(len(read)))), read...)
+	}
+	return result
+}
+
+// failure names the write with this index, which counts from 1.
+func (s *Section) failure(kind error, index int64, reply any) error {
+	subject := "the commit"
+	if 1 <= index && index <= int64(len(s.writes)) {
+		subject = fmt.Sprintf("write %d, %q,", index, s.writes[index-1][0])
+	}
+	cause, _ := reply.(ServerError)
+	return fail(kind, cause, "%s has failed: %s", subject, string(cause))
 }

@@ -2,48 +2,66 @@ package warlock
 
 import (
 	"context"
-	"crypto/rand"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 )
 
-const sessionEnded = "the session has expired or was closed"
+// A loss tells why a lock or a session has ended. The zero value stands for no loss.
+type loss struct {
+	reason string
+	cause  error // A refused login or a missing right, if that is the reason.
+}
+
+var sessionOver = loss{reason: "the session has expired or was closed"}
 
 // Session keeps all locks and session keys of a client alive with one renewal.
 type Session struct {
-	client      *Client
-	cluster     *cluster
-	id, channel string
-	ctx         context.Context
-	cancel      context.CancelFunc
-	doubt       chan struct{} // Rings when the cluster may know more than this process.
+	client  *Client
+	cluster *cluster
+	id      string
+	ctx     context.Context
+	cancel  context.CancelFunc
+	renew   chan struct{} // Wakes the goroutine of the stream.
+	closed  chan struct{} // Closes when the cluster has ended the session, or cannot be told to.
+	serials serials
+	// predecessor closes when no call of an earlier session can take effect. Nil if none can.
+	predecessor <-chan struct{}
 
 	// The mutex also guards the state of the session's locks. Methods whose names end in Locked
 	// need it.
-	mutex     sync.Mutex
-	renewed   time.Time // When the last confirmed renewal was sent.
-	used      time.Time
-	loss      string
-	serial    int64
-	requests  map[string]*Lock // Holders and waiters, by owner.
-	abandoned map[claim]bool
-
-	isKept, isSubscribed bool
-	isDeaf               bool // Whether the user may not receive lock events.
+	mutex         sync.Mutex
+	renewed       instant // When the last confirmed renewal was sent.
+	logTime       int64   // The log time of that renewal, or 0 before the first one.
+	renewalWanted instant // A renewal must be sent after this instant.
+	renewals      broadcast
+	refusal       error // Why the last renewal was refused, if it was.
+	used, checked instant
+	loss          loss
+	owners        int64
+	requests      map[string]*Lock  // Holders and waiters, by owner.
+	doubtful      map[string]string // The names of requests that may arrive late, by owner.
+	doubtfulOrder []string
+	isKept        bool
+	hasOrphan     bool // Whether the session has a lock that its user may not release.
+	hadHolders    bool // Whether a lock was held when the session ended.
 }
 
-func newSession(client *Client, id string, sent time.Time) (*Session, error) {
-	var random [16]byte
-	if _, err := rand.Read(random[:]); err != nil {
-		return nil, err
+func newSession(client *Client, id int64, sent instant, previous *Session) *Session {
+	s := &Session{
+		client: client, cluster: client.cluster, id: decimal(id), renew: make(chan struct{}, 1),
+		closed: make(chan struct{}), renewed: sent, used: now(), checked: now(),
+		requests: map[string]*Lock{}, doubtful: map[string]string{},
+		serials: serials{next: 1, lowest: 1, confirmed: 1, finished: map[int64]bool{}},
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	return &Session{
-		client: client, cluster: client.cluster, id: id, ctx: ctx, cancel: cancel,
-		channel: fmt.Sprintf("__session__:%x", random), doubt: make(chan struct{}, 1),
-		renewed: sent, used: time.Now(), requests: map[string]*Lock{}, abandoned: map[claim]bool{},
-	}, nil
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if previous != nil {
+		if s.predecessor = previous.predecessor; !previous.serials.areSettled() {
+			s.predecessor = previous.closed
+		}
+	}
+	return s
 }
 
 // Set writes a key that is deleted when the session ends.
@@ -51,12 +69,11 @@ func (s *Session) Set(ctx context.Context, key, value string) error {
 	if err := s.Err(); err != nil {
 		return err
 	}
-	reply, err := s.client.lanes.call(ctx, command{"SET", key, value, "SESSION", s.id})
-	if err != nil {
-		return err
-	}
+	reply, err := s.execute(ctx, command{"SET", key, value, "SESSION", s.id})
 	if s.isEndedBy(reply) {
 		return s.Err()
+	} else if err != nil {
+		return err
 	}
 	return errorOf(reply)
 }
@@ -64,14 +81,14 @@ func (s *Session) Set(ctx context.Context, key, value string) error {
 // Context ends when the session is lost, or the client is closed.
 func (s *Session) Context() context.Context { return s.ctx }
 
-// Err returns nil while the session lasts, and then an error that matches ErrLost.
+// Err returns nil while the session lasts, and then an error that matches ErrLost and tells why.
 func (s *Session) Err() error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	if s.lastsLocked() {
 		return nil
 	}
-	return fail(ErrLost, nil, "%s", s.loss)
+	return fail(ErrLost, s.loss.cause, "%s", s.loss.reason)
 }
 
 // grace is the end of the TTL that is not relied on. Half of it covers clocks of different rates,
@@ -80,83 +97,94 @@ func (s *Session) grace() time.Duration { return s.client.ttl / 10 }
 
 // lastsLocked reads the clock, so it is right at once after a pause.
 func (s *Session) lastsLocked() bool {
-	if s.loss == "" && elapsed(s.renewed) >= s.client.ttl-s.grace() {
-		s.endLocked("the session could not be renewed in time")
+	moment := now()
+	if s.loss.reason == "" && moment-s.renewed >= s.client.ttl-s.grace() {
+		var why string
+		if gap := moment - s.checked; s.refusal != nil {
+			why = detail(s.refusal)
+		} else if gap > s.client.ttl/3 {
+			why = fmt.Sprintf("this process has not run for %v", gap.Round(time.Millisecond))
+		} else {
+			why = s.cluster.dialer.describe()
+		}
+		s.endLocked(loss{"the session could not be renewed in time: " + why, s.refusal})
 	}
-	return s.loss == ""
+	s.checked = moment
+	return s.loss.reason == ""
 }
 
-// use delays the end for being idle, with keep for ever. It returns whether the session lasts.
+// use delays the end for being idle, with keep for ever. The result is whether the session lasts.
 func (s *Session) use(keep bool) bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	s.used, s.isKept = time.Now(), s.isKept || keep
+	s.used, s.isKept = now(), s.isKept || keep
 	return s.lastsLocked()
 }
 
-func (s *Session) end(reason string) {
+func (s *Session) end(why loss) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	s.endLocked(reason)
+	s.endLocked(why)
 }
 
-func (s *Session) endLocked(reason string) {
-	if s.loss == "" {
-		s.loss = reason
+func (s *Session) endLocked(why loss) {
+	if s.loss.reason == "" {
+		s.loss = why
 		s.cancel()
+		s.renewals.send()
 		for _, lock := range s.requests {
-			lock.stopLocked(reason)
+			s.hadHolders = s.hadHolders || lock.token != 0
+			lock.stopLocked(why)
 		}
 	}
 }
 
 func (s *Session) isEndedBy(reply any) bool {
-	hasEnded := isError(reply, "NOSESSION")
+	hasEnded := hasCode(reply, "NOSESSION")
 	if hasEnded {
-		s.end(sessionEnded)
+		s.end(sessionOver)
 	}
 	return hasEnded
 }
 
-// keep renews the session while it lasts, and then closes it. It waits for no other call.
-func (s *Session) keep() {
-	ttl, renewed := s.client.ttl, s.renewed
-	for pause(s.ctx, shorter(lookEvery, ttl/3-elapsed(renewed)), nil) {
-		if elapsed(renewed) < ttl/3 {
-			continue
-		}
-		end := renewed.Add(ttl - s.grace())
-		answer, err := s.cluster.repeat(s.ctx, end, command{"SESSION.RENEW", s.id})
-		if s.isEndedBy(answer.reply) || err != nil || errorOf(answer.reply) != nil {
-			pause(s.ctx, ttl/8, nil)
-			continue
-		}
-		s.mutex.Lock()
-		if s.lastsLocked() {
-			s.renewed, renewed = answer.sent, answer.sent
-		}
-		s.mutex.Unlock()
+// supervise reads the clock for the holders while the session lasts, and then closes the session.
+func (s *Session) supervise() {
+	defer s.client.sessions.Done()
+	defer close(s.closed)
+	for s.checkClock() {
+		pause(s.ctx, shorter(tick, s.grace()/4), nil)
 	}
-	// Holders that were told of the loss have time to stop.
-	pause(context.Background(), s.grace(), s.client.closing)
-	end := time.Now().Add(s.cluster.farewell())
-	// After a failure, the session ends with its TTL.
-	_, _ = s.cluster.repeat(context.Background(), end, command{"SESSION.CLOSE", s.id})
+	if s.hadHolders {
+		pause(context.Background(), s.grace(), s.client.closing) // The holders have time to stop.
+	}
+	// After any other failure, the session ends with its TTL.
+	_, _ = s.insist(s.cluster.ctx, command{"SESSION.CLOSE", s.id})
 }
 
-// watch reads the clock for the holders. It never waits for the network.
-func (s *Session) watch() {
-	for pause(s.ctx, shorter(lookEvery, s.grace()/4), nil) {
-		s.mutex.Lock()
-		s.lastsLocked()
-		for _, lock := range s.requests {
-			if lock.checkLocked(); lock.loss == overdue && time.Since(lock.stopped) > s.grace() {
-				s.retireLocked(lock, true)
-			}
+func (s *Session) checkClock() (lasts bool) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	for _, lock := range s.requests {
+		lock.checkHoldLocked()
+	}
+	if len(s.requests) == 0 && s.hasOrphan {
+		s.endLocked(loss{reason: "the session was closed to free a lock that its user may not release"})
+	} else if len(s.requests) == 0 && !s.isKept && now()-s.used > s.client.idleMax {
+		s.endLocked(loss{reason: "the session held nothing"})
+	} else if s.isRenewalDueLocked() {
+		notify(s.renew)
+	}
+	return s.lastsLocked()
+}
+
+// insist repeats a command through any outage, until the context ends.
+func (s *Session) insist(ctx context.Context, command command) (any, error) {
+	for {
+		reply, err := s.cluster.query(ctx, command...)
+		if isRejection(err) && s.ctx.Err() == nil {
+			pause(ctx, rejectedDelay, nil) // The stream's connection may still renew the session.
+		} else if !errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+			return reply, err
 		}
-		if !s.isKept && len(s.requests) == 0 && time.Since(s.used) > s.client.idleMax {
-			s.endLocked("the session held nothing")
-		}
-		s.mutex.Unlock()
 	}
 }

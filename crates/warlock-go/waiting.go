@@ -2,14 +2,16 @@ package warlock
 
 import (
 	"context"
+	"math"
+	"math/rand"
 	"time"
 )
 
-// elapsed also counts the time in which the machine has slept, which only the date shows.
-func elapsed(since time.Time) time.Duration {
-	now := time.Now()
-	return longer(now.Sub(since), now.Round(0).Sub(since.Round(0)))
-}
+const (
+	forever = time.Duration(math.MaxInt64)
+	// tick is the longest time between two readings of the clock. Timers stop during sleep.
+	tick = 100 * time.Millisecond
+)
 
 func longer(a, b time.Duration) time.Duration {
 	if a > b {
@@ -20,36 +22,63 @@ func longer(a, b time.Duration) time.Duration {
 
 func shorter(a, b time.Duration) time.Duration { return -longer(-a, -b) }
 
-// pause waits for so long, or until it is woken. It returns whether the context still lasts.
-func pause(ctx context.Context, span time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(span)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	case <-wake:
-	}
-	return ctx.Err() == nil
+// jitter returns a random time from half of the span to all of it.
+func jitter(span time.Duration) time.Duration {
+	return span - time.Duration(rand.Int63n(int64(span/2)+1))
 }
 
-// ring wakes the reader of a channel with room for one value, now or at its next wait.
-func ring(bell chan<- struct{}) {
+// milliseconds rounds up, and returns at least 1.
+func milliseconds(span time.Duration) string {
+	return decimal((longer(span, 1) - 1).Milliseconds() + 1)
+}
+
+// pause waits until the span has passed, the context has ended or the channel delivers. The result
+// tells whether the channel has delivered.
+func pause(ctx context.Context, span time.Duration, wake <-chan struct{}) bool {
+	var expired <-chan time.Time
+	if span != forever {
+		timer := time.NewTimer(span)
+		defer timer.Stop()
+		expired = timer.C
+	}
 	select {
-	case bell <- struct{}{}:
+	case <-wake:
+		return true
+	case <-ctx.Done():
+	case <-expired:
+	}
+	return false
+}
+
+// contextError is ctx.Err, but does not wait for the timer of a deadline that has passed.
+func contextError(ctx context.Context) error {
+	if end, ok := ctx.Deadline(); ok && ctx.Err() == nil && time.Until(end) <= 0 {
+		return context.DeadlineExceeded
+	}
+	return ctx.Err()
+}
+
+// notify wakes the reader of a channel of capacity 1, now or at its next wait.
+func notify(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
 	default:
 	}
 }
 
-// turns admits as many goroutines at once as it has room for.
-type turns chan struct{}
+// A broadcast wakes all goroutines that wait for a change. The owner's mutex guards it.
+type broadcast struct{ channel chan struct{} }
 
-func (t turns) take(ctx context.Context) error {
-	select {
-	case t <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fail(ErrUnavailable, ctx.Err(), "%v", ctx.Err())
+func (b *broadcast) next() <-chan struct{} {
+	if b.channel == nil {
+		b.channel = make(chan struct{})
 	}
+	return b.channel
 }
 
-func (t turns) give() { <-t }
+func (b *broadcast) send() {
+	if b.channel != nil {
+		close(b.channel)
+		b.channel = nil
+	}
+}

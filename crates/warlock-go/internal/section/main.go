@@ -17,8 +17,8 @@ import (
 func main() {
 	ctx := context.Background()
 	clients := make([]*warlock.Client, must(strconv.Atoi(os.Args[3])))
-	for place := range clients {
-		clients[place] = must(warlock.Connect(ctx, os.Args[2:3], warlock.WithTTL(30*time.Second)))
+	for index := range clients {
+		clients[index] = must(warlock.Connect(ctx, os.Args[2:3], warlock.WithTTL(30*time.Second)))
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		end := time.Now().Add(must(time.ParseDuration(lines.Text() + "ms")))

@@ -1,0 +1,58 @@
+package warlock
+
+import (
+	"bufio"
+	"context"
+	"net"
+	"strings"
+	"testing"
+)
+
+// pipe returns a connection and its other end. A write lasts until the other end has read it.
+func pipe(t *testing.T) (*connection, net.Conn) {
+	near, far := net.Pipe()
+	c := &connection{socket: near, stream: near, closed: make(chan struct{})}
+	t.Cleanup(func() { c.close(net.ErrClosed) })
+	go c.receive()
+	return c, far
+}
+
+func TestRequestsDuringAWriteShareTheNextOne(t *testing.T) {
+	c, far := pipe(t)
+	matches := make(chan bool)
+	send := func(value string, count int) {
+		go func() {
+			replies, _, err := c.roundTrip(background, testTimeout, command{value})
+			matches <- err == nil && replies[0] == value
+		}()
+		eventually(t, func() bool {
+			c.mutex.Lock()
+			defer c.mutex.Unlock()
+			return len(c.pending) == count && (count > 1 || len(c.output) == 0)
+		})
+	}
+	for count := 1; count <= 10; count++ {
+		send(decimal(int64(count)), count)
+	}
+	input, replies := bufio.NewReader(far), ""
+	for count := 1; count <= 10; count++ {
+		replies += "+" + text(element(must(readReply(input, 0)), 0)) + "\r\n"
+		equal(t, input.Buffered() == 0, count == 1 || count == 10)
+	}
+	must(far.Write([]byte(replies)))
+	for count := 1; count <= 10; count++ {
+		equal(t, <-matches, true)
+	}
+}
+
+func TestAWriteThatBlocksHoldsUpNoCancelledCaller(t *testing.T) {
+	c, _ := pipe(t)
+	ctx, cancel := context.WithCancel(background)
+	cancel()
+	_, wasSent, err := c.roundTrip(ctx, tick, command{strings.Repeat("a", inlineBytesMax)})
+	equal(t, wasSent && err == context.Canceled, true)
+	<-c.closed
+	equal(t, isTimeout(c.failure()), true)
+	_, wasSent, _ = c.roundTrip(background, tick, command{"PING"})
+	equal(t, wasSent, false)
+}
