@@ -151,7 +151,7 @@ def test_a_request_arrives_after_its_cancellation(solo: Stage) -> None:
         relay.withheld = b"LOCK.ACQUIRE"
         while not relay.is_holding:
             assert wait_for_lock(actor, 0.5) == "unavailable"
-        relay.await_traffic(rb'(?s)LOCK.CANCEL.*(_\r\n|"result":null)')
+        relay.await_traffic(rb'(?s)LOCK.CANCEL.*(_\r\n|\$-1\r\n|"result":null)')
         relay.resume()
         sessions = partial(solo.cluster.call, "SESSION.LIST")
         eventually(lambda: holds(actor) > 1 or holder["session"] not in sessions())
