@@ -1,5 +1,6 @@
 """The clients for Go and Java, beyond the files `test_contract_*.py`."""
 
+import json
 import os
 import re
 import signal
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 from actors import GO_PROGRAMS, JAVA, LIBRARIES, TARGET, Actor, port_of
 from harness import ADMIN, ROOT
+from harness.child import Child
 from harness.cluster import Cluster, frozen
 from harness.waiting import LONG_PATIENCE, PATIENCE, eventually
 
@@ -127,6 +129,32 @@ def test_a_secured_cluster_takes_certificates_and_tells_mistakes(
         file.write_text(content)
         for client in ["go", "java"]:
             assert advice in start(client, cluster.address, file, stack).child.hear()
+
+
+def test_java_checks_a_name_with_an_underscore_and_names_the_module_for_tls(
+    stack: ExitStack, tmp_path: Path
+) -> None:
+    cluster = stack.enter_context(Cluster(1, {"tls.names": "my_locks.test"}))
+    root, hosts = tmp_path / "root", tmp_path / "hosts"
+    cluster.admin("--timeout", PATIENCE, "secure", "init", "--out", root)
+    hosts.write_text("127.0.0.1 my_locks.test other_locks.test\n")
+
+    def connect(host: str, modules: str) -> Child:
+        settings = {"name": "a", "addresses": f"{host}:{cluster.nodes[0]}", "discover": False}
+        settings |= {"credentials": str(root), "ttl": 3 * PATIENCE, "timeout": PATIENCE}
+        options = [f"-Djdk.net.hosts.file={hosts}", "--limit-modules", modules]
+        return stack.enter_context(Child(*JAVA, *options, "warlock.Actor", json.dumps(settings)))
+
+    # The value takes many records of TLS, in both directions.
+    actor, value = connect("my_locks.test", "jdk.crypto.ec"), "0123456789" * 300_000
+    lines = [f"section write SET a {value}", "request", "token", "read"]
+    assert [*map(actor.ask, lines)][-1] == value
+    assert "is not for the name" in connect("other_locks.test", "jdk.crypto.ec").hear()
+
+    # From version 22 on, java.base has the elliptic curves.
+    version = int(re.findall(r"\d+", run("java", "--version", folder=tmp_path))[0])
+    actor = connect("my_locks.test", "java.base")
+    assert actor.ask("idle") == "ok" if version >= 22 else "jdk.crypto.ec" in actor.hear()
 
 
 def test_five_languages_count_under_one_lock(stack: ExitStack, tmp_path: Path) -> None:

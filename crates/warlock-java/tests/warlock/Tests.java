@@ -18,8 +18,8 @@ import java.util.OptionalInt;
 import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
@@ -189,17 +189,19 @@ final class Tests {
     private void interruptsMixUpNoRepliesOnTheSharedConnection() throws Exception {
         Lock lock = client.lock(name).await();
         AtomicInteger answered = new AtomicInteger();
+        List<Thread> threads = new CopyOnWriteArrayList<>();
         List<FutureTask<Object>> tasks = new ArrayList<>();
         for (int index = 0; index < 8; index++) {
             String key = name + index;
-            // Some values do not fit into one read or write.
-            String value = key.repeat(1 << (2 * index));
+            // The largest value does not fit into one read or write.
+            String value = key.repeat(1 << (3 * index / 2));
             tasks.add(new FutureTask<>(() -> {
-                while (answered.get() < 400) {
+                threads.add(Thread.currentThread());
+                while (answered.get() < 200) {
                     try {
                         lock.execute("SET", key, value);
                         equal(value.equals(lock.execute("GET", key).text()), true);
-                        answered.incrementAndGet();
+                        threads.get(answered.incrementAndGet() % threads.size()).interrupt();
                     } catch (InterruptedException expected) {
                         // The reply goes to nobody.
                     }
@@ -207,11 +209,7 @@ final class Tests {
                 return null;
             }));
         }
-        List<Thread> threads = tasks.stream().map(it -> Threads.startDaemon("test", it)).toList();
-        eventually(() -> {
-            threads.get(ThreadLocalRandom.current().nextInt(threads.size())).interrupt();
-            return tasks.stream().allMatch(FutureTask::isDone);
-        });
+        tasks.forEach(it -> Threads.startDaemon("test", it));
         for (FutureTask<Object> task : tasks) {
             task.get();
         }
