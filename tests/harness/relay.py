@@ -19,6 +19,7 @@ class Relay:
         self.mutes: bytes | None = None  # A pattern of requests that set `is_mute`.
         self.is_mute = False  # Requests pass, and all replies are lost.
         self.is_down = False  # New connections are closed at once.
+        self.advertised_port: int | None = None  # Replaces the ports of the voters in `HELLO`.
         self.target = target
         self.allowance = math.inf  # Bytes of traffic, after which the rest waits for `resume`.
         self.is_holding, self._resumed = False, threading.Event()
@@ -72,6 +73,10 @@ class Relay:
                     self.is_mute, self.mutes = True, None
                 if source is near and (pattern := self.doomed) and re.search(pattern, data):
                     is_doomed, self.doomed = True, None
+                if self.advertised_port and b"voters" in data:
+                    address = b"127.0.0.1:%d" % self.advertised_port
+                    bulk = b"$%d\r\n%s" % (len(address), address)
+                    data = re.sub(rb"\$\d+\r\n127\.0\.0\.1:\d+", bulk, data)
                 is_withheld = source is near and self.withheld and re.search(self.withheld, data)
                 if is_withheld or len(self.traffic) + len(data) > self.allowance:
                     self.is_holding = True

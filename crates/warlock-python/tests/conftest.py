@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import STEADY, Cluster
-from stage import Stage, single_node
+from stage import Stage
 
 from warlock_client import Warlock
 
@@ -21,7 +21,7 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture(scope="session")
 def alone() -> Iterator[Cluster]:
-    with single_node() as started:
+    with Cluster(1, {"gateway.hosts": "locks.test"}) as started:
         yield started
 
 

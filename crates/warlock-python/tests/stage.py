@@ -7,9 +7,9 @@ import json
 import os
 import socket
 import traceback
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -24,17 +24,6 @@ from harness.waiting import eventually
 SHORT_TTL = 12
 ANY_PORT = ("127.0.0.1", 0)
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="a mount namespace needs root")
-
-
-@contextmanager
-def single_node(settings: Mapping[str, object] | None = None) -> Iterator[Cluster]:
-    """The node advertises a closed port, so that no client finds a way around its relay."""
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{closed.getsockname()[1]}"
-        usual = {"gateway.hosts": "locks.test", "client.advertise": address}
-        with Cluster(1, {**usual, **(settings or {})}) as started:
-            yield started
 
 
 class Stage:
@@ -63,7 +52,13 @@ class Stage:
 
     def relay(self, client: str, node: int | None = None, own: tuple[str, int] = ANY_PORT) -> Relay:
         target = port_of(client, node or self.cluster.nodes[0])
-        return self.stack.enter_context(closing(Relay(target, own)))
+        relay = self.stack.enter_context(closing(Relay(target, own)))
+        if client == "admin":
+            # The command always looks for other nodes, and must find no way around the relay.
+            closed = self.stack.enter_context(socket.socket())
+            closed.bind(ANY_PORT)
+            relay.advertised_port = closed.getsockname()[1]
+        return relay
 
     def relayed(
         self,

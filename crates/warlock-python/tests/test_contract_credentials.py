@@ -12,7 +12,7 @@ from actors import Actor
 from harness.cluster import STEADY, Cluster
 from harness.names import NameServer
 from harness.waiting import PATIENCE, eventually
-from stage import Stage, acquire, at_once, needs_root, single_node
+from stage import Stage, acquire, at_once, needs_root
 
 PASSWORD = "hidden = #[1]"
 LOGIN = f"user = app\npassword = {PASSWORD}\n"
@@ -101,7 +101,7 @@ def split_key(issued: str) -> tuple[str, str]:
 def test_files_mean_the_same_everywhere(solo: Stage) -> None:
     """No folder is writable. The host name has an underscore and a final dot."""
     settings = {"tls.names": "my_locks.test", "gateway.hosts": "my_locks.test"}
-    solo.cluster = solo.stack.enter_context(single_node(settings))
+    solo.cluster = solo.stack.enter_context(Cluster(1, settings))
     admin = secure(solo.cluster, solo.folder)
     admin("exec", "ACL", "SETUSER", "app", "on", f">{PASSWORD}", "~*", "+@all")
     admin("exec", "CONFIG", "SET", "tls-auth-clients-user", "CN")
@@ -148,7 +148,7 @@ def test_ca_and_password_replaced(solo: Stage) -> None:
         actor.do("release")
         assert b"LOCK" not in relays[actor].traffic
 
-    solo.cluster = solo.stack.enter_context(single_node())
+    solo.cluster = solo.stack.enter_context(Cluster(1))
     admin, file = secure(solo.cluster, solo.folder), solo.folder / "app"
     issue("old")
     acquire(relays := solo.relayed(credentials=file, **STEADY))

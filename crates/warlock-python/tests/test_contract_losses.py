@@ -2,9 +2,9 @@
 
 import pytest
 from actors import Actor, Admin
-from harness.cluster import STEADY, frozen
+from harness.cluster import STEADY, Cluster, frozen
 from harness.waiting import PATIENCE, eventually
-from stage import SHORT_TTL, Stage, acquire, acquire_briefly, at_once, single_node
+from stage import SHORT_TTL, Stage, acquire, acquire_briefly, at_once
 
 
 def test_lock_forced(solo: Stage) -> None:
@@ -46,7 +46,7 @@ def test_a_loss_names_what_has_stopped_the_renewals(solo: Stage, fault: str) -> 
         assert actor.ask("release") == "lost"
 
     # A node throttles an address that sends wrong passwords, so no other test may use this one.
-    solo.cluster = solo.stack.enter_context(single_node())
+    solo.cluster = solo.stack.enter_context(Cluster(1))
     at_once(one, relays := solo.relayed(ttl=SHORT_TTL))
 
 

@@ -6,7 +6,7 @@ import pytest
 from actors import FORKING, LIBRARIES, Actor
 from harness import IS_FULL
 from harness.cluster import STEADY, Cluster
-from stage import Stage, at_once, single_node
+from stage import Stage, at_once
 
 # `@` stands for the name of the actor. A script has no spaces, because they separate arguments.
 WRITES = ["INCR @:count", "LPOP @:list", "DEL @:text", "PEXPIRE @:count 600000", "SET @:new 1"]
@@ -92,7 +92,7 @@ def test_a_section_that_fails_at_any_write_leaves_nothing(solo: Stage, backend: 
         assert write(actor, *WRITES, CATCHING_SCRIPT) == "ok"
         assert call("EVAL", STATE, 0, actor.name) == [["8", None, "2", None], ["b"], 1]
 
-    solo.cluster = solo.stack.enter_context(single_node({"backend.kind": backend}))
+    solo.cluster = solo.stack.enter_context(Cluster(1, {"backend.kind": backend}))
     clients = LIBRARIES if backend == "memory" or IS_FULL else ["rust"]
     at_once(one, solo.cast(clients=clients, **STEADY))
 
