@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 
-from redis.exceptions import NoPermissionError, RedisError
+from redis.exceptions import AuthenticationError, NoPermissionError, RedisError
 
 import warlock_client.asyncio
 from warlock_client._core import session
@@ -25,16 +25,34 @@ from warlock_client._core import session
 class Actor:
     """Each method is an action."""
 
-    def __init__(self, package: Any, name: str, max_hold: float | None, **options: Any) -> None:
-        self.warlock, self.name = package.Warlock(**options), name
-        self.lock = self.warlock.lock(name, max_hold=max_hold)
+    def __init__(self, package: Any, name: str, **options: Any) -> None:
+        self.terms = {it: options.pop(it) for it in ("max_hold", "permits")}
+        self.shared = options.pop("shared")
+        self.package, self.name = package, name
+        self.options = {name: it for name, it in options.items() if it is not None}
+        self.warlock = package.Warlock(**self.options)
         self.close = self.warlock.close
         self.block = self.idle = lambda: None
         self.grant: Any = None
         self.waiter: Any = None
 
-    def request(self) -> None:
-        self.waiter = (pool := ThreadPoolExecutor()).submit(self.lock.acquire)
+    def lock(self, wait: str = "") -> Any:
+        limit = float(wait) if wait else None
+        return self.warlock.lock(self.name, wait=limit, shared=self.shared, **self.terms)
+
+    def open_section(self) -> Any:
+        if self.shared:
+            raise ValueError("a section has no shared lock")
+        return self.warlock.section(self.name, **self.terms)
+
+    def second_client(self, path: str) -> Any:
+        try:
+            return self.package.Warlock(**self.options | {"credentials": path})
+        except OSError as error:
+            raise ValueError(error) from error
+
+    def request(self, wait: str = "") -> None:
+        self.waiter = (pool := ThreadPoolExecutor()).submit(self.lock(wait).acquire)
         pool.shutdown(wait=False)
 
     def token(self) -> Any:
@@ -48,10 +66,44 @@ class Actor:
         return int(self.grant.guarded.get(self.name))
 
     def add(self) -> Any:
-        with self.warlock.section(self.name) as section:
+        with self.open_section() as section:
             count = int(section.get(self.name) or 0) + 1
             section.incr(self.name)
         return count
+
+    def section(self, steps: str) -> Any:
+        with self.open_section() as section:
+            for step in parse_steps(steps):
+                section.execute_command(*step)
+
+    def burst(self, count: str) -> Any:
+        with ThreadPoolExecutor(min(int(count), 200)) as pool:
+            calls = [pool.submit(self.count) for _ in range(int(count))]
+        return str(sum(not it.exception() for it in calls))
+
+    def why(self) -> Any:
+        self.grant.lost.wait()
+        return self.cause()
+
+    def cause(self) -> Any:
+        return self.grant._contender.loss()
+
+    def login(self, path: str = "") -> Any:
+        with self.second_client(path) as warlock, warlock.lock(self.name):
+            pass
+
+    def hog(self) -> None:
+        if sys.argv[1] == "gevent":
+            pool = import_module("gevent").get_hub().threadpool
+            for _ in range(pool.maxsize - len(pool)):
+                pool.spawn(import_module("gevent.monkey").get_original("time", "sleep"), 3600)
+
+    def crash(self) -> None:
+        def fail() -> None:
+            raise MemoryError
+
+        # The session's thread calls this several times a second.
+        self.warlock._client._process().session.close_if_idle = fail
 
     def drop(self) -> None:
         session.IDLE_MAX = 0.5
@@ -66,7 +118,7 @@ class Actor:
         return self.grant.release()
 
     def fail(self) -> Any:
-        with suppress(KeyboardInterrupt), self.lock as self.grant:
+        with suppress(KeyboardInterrupt), self.lock() as self.grant:
             raise KeyboardInterrupt
 
     def fork(self) -> None:
@@ -82,8 +134,8 @@ class Actor:
 
 
 class AsyncActor(Actor):
-    def request(self) -> None:
-        self.waiter = asyncio.create_task(self.lock.acquire())
+    def request(self, wait: str = "") -> None:
+        self.waiter = asyncio.create_task(self.lock(wait).acquire())
 
     async def token(self) -> Any:
         self.grant = await self.waiter
@@ -93,23 +145,67 @@ class AsyncActor(Actor):
         return int(await self.grant.guarded.get(self.name))
 
     async def add(self) -> Any:
-        async with self.warlock.section(self.name) as section:
+        async with self.open_section() as section:
             count = int(await section.get(self.name) or 0) + 1
             await section.incr(self.name)
         return count
 
+    async def section(self, steps: str) -> None:
+        async with self.open_section() as section:
+            for step in parse_steps(steps):
+                await section.execute_command(*step)
+
+    async def burst(self, count: str) -> str:
+        calls = (self.count() for _ in range(int(count)))
+        results = await asyncio.gather(*calls, return_exceptions=True)
+        return str(sum(isinstance(it, int) for it in results))
+
+    async def why(self) -> Any:
+        await self.grant.lost.wait()
+        return self.cause()
+
+    async def login(self, path: str = "") -> None:
+        async with self.second_client(path) as warlock, warlock.lock(self.name):
+            pass
+
     async def fail(self) -> None:
         with suppress(asyncio.CancelledError):
-            async with self.lock as self.grant:
+            async with self.lock() as self.grant:
                 raise asyncio.CancelledError
 
 
+def parse_steps(steps: str) -> list[list[object]]:
+    """A section of this package tells reads from writes by itself."""
+    return [
+        [float(it[1:]) if it.startswith("#") else it for it in step.split()[1:]]
+        for step in steps.split(";")
+    ]
+
+
+ANSWERS: dict[type, str] = {
+    warlock_client.LockLost: "lost",
+    warlock_client.OutcomeUnknown: "unknown",
+    warlock_client.LockTimeout: "busy",
+    warlock_client.Unavailable: "unavailable",
+    NoPermissionError: "denied",
+    AuthenticationError: "denied",
+}
+FAILURES = (RedisError, RuntimeError, ValueError)
+
+
 def describe(error: Exception) -> object:
-    if isinstance(error, warlock_client.LockLost) or "client is closed" in str(error):
+    if "client is closed" in str(error):
         return "lost"
-    if isinstance(error, warlock_client.OutcomeUnknown):
-        return "unknown"
-    return "denied" if isinstance(error, NoPermissionError) else error
+    if isinstance(error, warlock_client.CommitFailed) and not error.executed:
+        return f"aborted {error.write}"
+    if isinstance(error, RuntimeError | ValueError):
+        return f"invalid {error}"
+    return ANSWERS.get(type(error), error)
+
+
+def act(actor: Actor, line: str) -> Any:
+    action, *arguments = line.split(" ", 1)
+    return getattr(actor, action)(*arguments)
 
 
 def read() -> str:
@@ -120,12 +216,13 @@ def serve(actor: Actor) -> None:
     # No patch makes reading a line yield to other greenlets.
     while line := read():
         try:
-            result = getattr(actor, line)()
-        except (RedisError, RuntimeError) as error:
+            result = act(actor, line)
+        except FAILURES as error:
             result = describe(error)
         print(result or "ok", flush=True)
         if line != "block":
             select.select([sys.stdin], [], [])
+    actor.close()
 
 
 async def serve_async(actor: Actor) -> None:
@@ -134,11 +231,12 @@ async def serve_async(actor: Actor) -> None:
     line = ""
     while line := read() if line == "block" else await asyncio.to_thread(read):
         try:
-            if asyncio.iscoroutine(result := getattr(actor, line)()):
+            if asyncio.iscoroutine(result := act(actor, line)):
                 result = await result
-        except (RedisError, RuntimeError) as error:
+        except FAILURES as error:
             result = describe(error)
         print(result or "ok", flush=True)
+    await actor.close()
 
 
 if __name__ == "__main__":

@@ -1,33 +1,15 @@
 """Mistakes raise before anything is sent."""
 
-import json
 import math
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 import warlock_client.asyncio
 from warlock_client import Warlock
-from warlock_client._core.login import Logins
 
 UNUSED = "./unused.sock"
-CREDENTIALS = Path(__file__).resolve().parents[3] / "tests/clients/credentials.json"
-
-
-@pytest.mark.parametrize("file", json.loads(CREDENTIALS.read_bytes()))
-def test_a_credentials_file_means_the_same_to_every_client(
-    file: dict[str, Any], tmp_path: Path
-) -> None:
-    path = tmp_path / "app.credentials"
-    path.write_bytes(file["text"].encode())
-    if file["login"] is None:
-        with pytest.raises(ValueError, match=r"app\.credentials"):
-            Logins(UNUSED, path)
-    else:
-        login = Logins(UNUSED, path).current()
-        assert [login.username.decode() or None, login.password.decode()] == file["login"]
 
 
 @pytest.mark.parametrize(

@@ -204,6 +204,26 @@ def test_a_pipeline_brings_its_scripts_and_refuses_watch(warlock: Warlock, name:
         assert pipeline.execute() == [1, name.encode()]
 
 
+def test_a_pipeline_that_keeps_its_lock_is_a_transaction_of_redis(
+    warlock: Warlock, name: str
+) -> None:
+    with warlock.lock(name) as lock:
+        pipeline: Any = lock.guarded.pipeline()
+        first, failed, last = pipeline.incr(name).lpop(name).incr(name).execute(False)
+        assert (first, type(failed), last) == (1, redis.ResponseError, 2)
+        assert pipeline.execute() == []
+
+
+def test_a_script_may_reply_like_a_cluster_that_fails(warlock: Warlock, name: str) -> None:
+    script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])"
+    codes = ["CLUSTERDOWN", "UNKNOWN", "NOSESSION", "FENCED"]
+    with warlock.lock(name) as lock:
+        for code in codes:
+            with pytest.raises(redis.ResponseError, match="own"):
+                lock.guarded.eval(script, 1, name, f"{code} of its own")
+        assert lock.guarded.get(name) == b"4"
+
+
 def test_a_pipeline_can_release_its_lock(cluster: Cluster, warlock: Warlock, name: str) -> None:
     def finish(lock: Any, *words: str) -> Any:
         return lock.guarded.pipeline().execute_command(*words).execute(release=True)
@@ -213,11 +233,15 @@ def test_a_pipeline_can_release_its_lock(cluster: Cluster, warlock: Warlock, nam
         assert not warlock.lock(name).locked() and not lock.remaining
         pytest.raises(LockLost, lock.guarded.incr, name)
     assert not lock.lost.is_set()
-    # The cluster executes the first command and fails it, but refuses the second.
     for words in (["LPOP", name], ["INCR"]):
         with pytest.raises(redis.ResponseError), warlock.lock(name, wait=PATIENCE) as lock:
-            finish(lock, *words)
+            pipeline: Any = lock.guarded.pipeline()
+            pipeline.incr(name).execute_command(*words).execute(False, release=True)
         assert not warlock.lock(name).locked()
+    with warlock.lock(name, shared=True) as lock:
+        assert finish(lock, "GET", name) == [b"2"] and not warlock.lock(name).locked()
+    with warlock.lock(name, shared=True) as lock:
+        pytest.raises(redis.ResponseError, finish, lock, "INCR", name)
     with pytest.raises(LockLost, match="force"), warlock.lock(name) as lock:
         cluster.call("LOCK.FORCE", name, "a test")
         with pytest.raises(LockLost, match="force"):

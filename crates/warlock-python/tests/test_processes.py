@@ -2,6 +2,7 @@
 
 import itertools
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
@@ -10,7 +11,7 @@ from harness.child import Child, python
 from harness.cluster import Cluster, frozen
 from harness.waiting import PATIENCE, eventually
 
-from warlock_client import LockLost, OutcomeUnknown, Unavailable, Warlock
+from warlock_client import Leader, LockLost, OutcomeUnknown, Unavailable, Warlock
 
 PRELUDE = """
 import os, signal, sys
@@ -120,6 +121,21 @@ def test_an_outage_is_not_taken_for_an_answer(
         cluster.master()
         assert lock.guarded.incr(name) == count + 1
     cluster.await_free(f"{name}:other")
+
+
+def test_an_observer_outlasts_an_outage(
+    cluster: Cluster, name: str, threads: ThreadPoolExecutor, caplog: pytest.LogCaptureFixture
+) -> None:
+    with Warlock(cluster.address, timeout=0.1) as observer:
+        eventually(lambda: threads.submit(observer.lock(name).locked).exception() is None)
+        leaders = observer.election(name).observe()
+        assert next(leaders) is None
+        caplog.clear()
+        with frozen(*map(cluster.pid, cluster.nodes)):
+            following = threads.submit(next, leaders)
+            eventually(lambda: "still observing" in caplog.text)
+        token = cluster.call("LOCK.ACQUIRE", name, "web#1", "PX", 600_000)
+        assert following.result(PATIENCE) == Leader("web", token)
 
 
 def test_16_processes_count_exactly(cluster: Cluster, name: str, stack: ExitStack) -> None:

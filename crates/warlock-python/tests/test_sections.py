@@ -1,14 +1,16 @@
 """The block that commits its writes with the release."""
 
-import re
+import math
+from decimal import Decimal
+from fractions import Fraction
+from http import HTTPStatus
 from typing import Any
 
 import pytest
-from harness import ROOT
 from harness.cluster import Cluster
+from redis import DataError
 
 from warlock_client import CommitFailed, LockLost, Warlock
-from warlock_client._core.commands import READS
 
 
 def test_writes_wait_for_the_end_of_the_block(
@@ -49,27 +51,51 @@ def test_a_key_with_a_collected_write_is_not_read(warlock: Warlock, name: str) -
                 section.execute_command(*read.format(name).split())
 
 
-@pytest.mark.parametrize(("mistake", "executed"), [("LPOP {}", True), ("SET {}", False)])
-def test_a_failed_commit_names_its_outcome(
-    cluster: Cluster, warlock: Warlock, name: str, mistake: str, executed: bool
+@pytest.mark.parametrize("mistake", ["LPOP {}", "SET {}", "NOSUCH {}", "EVAL error() 0"])
+def test_a_failed_write_leaves_nothing(
+    cluster: Cluster, warlock: Warlock, name: str, mistake: str
 ) -> None:
-    with pytest.raises(CommitFailed) as failure, warlock.section(name) as section:
-        section.incr(name)
-        section.execute_command(*mistake.format(name).split())
-    assert failure.value.executed == executed == (cluster.call("GET", name) == "1")
-    cluster.await_free(name)
+    with pytest.raises(CommitFailed, match="write 2") as failure, warlock.section(name) as section:
+        count: Any = section.incr(name)
+        failed = section.execute_command(*mistake.format(name).split())
+    assert (failure.value.executed, failure.value.write) == (False, 2)
+    assert failed.result is failure.value.__cause__
+    pytest.raises(RuntimeError, lambda: count.result)
+    assert cluster.call("GET", name) is None and not cluster.holders(name)
 
 
-@pytest.mark.parametrize(
-    "file",
-    [
-        "client/src/command.rs",
-        "web/src/client/commands.ts",
-        "go/command.go",
-        "java/src/main/java/warlock/Words.java",
-    ],
-)
-def test_all_clients_know_the_same_reads(file: str) -> None:
-    """A test of the Rust client compares its list with the command table."""
-    [words] = re.findall(r"bitcount[^;]*?zunion", (ROOT / f"crates/warlock-{file}").read_text())
-    assert {*words.replace("\\", "").encode().split()} == READS
+def test_results_are_those_of_redis_py(warlock: Warlock, name: str) -> None:
+    with warlock.section(name) as section:
+        writes: list[Any] = [
+            section.zadd(name, {"a": 1.5, "b": 2}),
+            section.zpopmin(name, 2),
+            section.lpop(name, 2),
+            section.set(name, "x" * 100_000),
+        ]
+    assert [it.result for it in writes] == [2, [(b"a", 1.5), (b"b", 2.0)], None, True]
+
+
+def test_a_semaphore_does_not_write_what_it_has_read(
+    cluster: Cluster, warlock: Warlock, name: str
+) -> None:
+    def add(permits: int, read: str) -> None:
+        with warlock.section(name, permits=permits) as section:
+            section.get(read)
+            section.incr(name)
+
+    add(1, name)
+    add(2, f"{name}:other")
+    pytest.raises(CommitFailed, add, 2, name)
+    assert cluster.call("GET", name) == "2"
+
+
+def test_numbers_are_sent_in_plain_digits(cluster: Cluster, warlock: Warlock, name: str) -> None:
+    whole = [2.5e6, 1e16, Decimal("1E+3"), Decimal("5.00"), Fraction(4, 2), HTTPStatus.OK, -0.0]
+    with warlock.section(name) as section:
+        for number in whole:
+            section.execute_command("INCRBY", name, number)
+        section.execute_command("RPUSH", f"{name}:list", 1e-7, Decimal("1.50"), -math.inf)
+        for bad in (True, Decimal("1E+999999"), Decimal("NaN")):
+            pytest.raises(DataError, section.execute_command, "INCRBY", name, bad)
+    assert cluster.call("GET", name) == "10000000002501207"
+    assert cluster.call("LRANGE", f"{name}:list", 0, -1) == ["0.0000001", "1.50", "-inf"]

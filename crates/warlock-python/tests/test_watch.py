@@ -39,6 +39,18 @@ def test_a_watch_resumes_in_a_wider_feed(cluster: Cluster, warlock: Warlock, nam
         assert change(warlock.watch(key, after=after)).value == first
 
 
+def test_a_long_string_has_its_value(cluster: Cluster, warlock: Warlock, name: str) -> None:
+    watcher, long = warlock.watch(name, values=True), "x" * 100_000
+    cluster.call("SET", name, long)
+    assert change(watcher).value == long.encode()
+    cluster.call("RENAME", name, f"{name}:new")
+    cluster.call("HSET", name, "a", "b")
+    assert [change(watcher).value for _ in range(3)] == [None, long.encode(), None]
+    cluster.call("SET", name, long)
+    cluster.call("DEL", name)
+    assert watcher.next(PATIENCE) == Reset("value-gone")
+
+
 def test_a_gap_is_a_reset(cluster: Cluster, warlock: Warlock, name: str) -> None:
     cluster.call("FEED.CREATE", f"feed:{name}", "PREFIX", name, "MAXLEN", 2)
     watcher = warlock.watch(name)

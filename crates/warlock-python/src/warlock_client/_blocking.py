@@ -21,14 +21,14 @@ from redis.commands.core import (
 from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
-from ._core.contender import Terms
 from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
-from ._core.ledger import Loss
+from ._core.lease import Loss
 from ._core.lock import BaseHeldLock, BaseLock, finished
 from ._core.native import caller
 from ._core.runtime import Runtime, Yielding, run
 from ._core.section import BaseSection
+from ._core.terms import Terms
 from ._core.watch import BaseWatcher, Change, Reset
 
 if TYPE_CHECKING:
@@ -85,7 +85,8 @@ class Warlock(BaseWarlock):
     ) -> Iterator[Section]:
         """A block that holds a lock, and commits its writes together with the release.
 
-        If the block raises, nothing is written. The arguments are those of `lock`.
+        If the block raises or a write fails, nothing is written. The arguments are those of
+        `lock`.
         """
         with self.lock(name, *also, wait=wait, permits=permits, max_hold=max_hold) as held:
             section = Section(held)
@@ -103,7 +104,7 @@ class Warlock(BaseWarlock):
     def watch(self, prefix: Text, *, after: Text | None = None, values: bool = False) -> Watcher:
         """The changes of the keys under a prefix, from now on or `after` a saved position.
 
-        With `values`, a feed that has no values is not used.
+        With `values`, each change of a string has its value.
         """
         watcher = Watcher(self._client, prefix, after, values)
         run(watcher._start())
@@ -246,9 +247,10 @@ class Pipeline(BasePipeline, Commands):
     def execute(self, raise_on_error: bool = True, *, release: bool = False) -> list[Any]:
         """Executes the collected commands, and returns their results.
 
-        With `release`, the same step releases the lock, even if the cluster fails a command.
+        With `release`, the same step releases the lock. If a command then fails, nothing is
+        written, and its error is raised also without `raise_on_error`.
         """
-        return run(self._commit(raise_on_error, release))
+        return run(self._execute_all(raise_on_error, release))
 
 
 class Section(BaseSection, Commands):
@@ -265,7 +267,7 @@ class Section(BaseSection, Commands):
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         call = self._codec.call(args, options)
-        return run(self._read(call)) if call.is_read else self._write(call)
+        return run(self._read(call)) if self._is_read(call) else self._write(call)
 
     def script_load(self, script: Any) -> Any:
         return self._note_script(script)

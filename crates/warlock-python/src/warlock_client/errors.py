@@ -7,7 +7,7 @@ class WarlockError(redis.RedisError):
     """The base of the errors below."""
 
     def __repr__(self) -> str:
-        return Exception.__repr__(self)  # That of redis-py omits the message.
+        return Exception.__repr__(self)  # redis-py's own method omits the message.
 
 
 class LockLost(WarlockError):
@@ -23,7 +23,7 @@ class Unavailable(WarlockError, redis.ConnectionError):
 
 
 class Rejected(WarlockError, redis.ConnectionError):
-    """Trying again is of no use: TLS fails, or the server is not of the client's cluster."""
+    """Trying again is of no use: TLS fails, or the server is too old or of another cluster."""
 
 
 class OutcomeUnknown(WarlockError):
@@ -31,8 +31,13 @@ class OutcomeUnknown(WarlockError):
 
 
 class CommitFailed(WarlockError):
-    """The cluster has refused the writes of a section, or has `executed` them with an error."""
+    """A write of a section has failed, and nothing was written.
 
-    def __init__(self, message: str, executed: bool = False) -> None:
+    `write` is the number of that write, from 1, or 0 if none in particular is at fault. Only on the
+    `redis` backend, which cannot undo, is `executed` ever true: the other writes then stay.
+    """
+
+    def __init__(self, message: str, executed: bool = False, write: int = 0) -> None:
         super().__init__(message)
         self.executed = executed
+        self.write = write

@@ -1,6 +1,7 @@
 """The settings of a client, and its state in each process."""
 
 import atexit
+import math
 import os
 import re
 import socket
@@ -12,10 +13,12 @@ from ..errors import Unavailable
 from . import arguments
 from .cluster import Cluster
 from .codec import Codec
-from .login import File, Logins
+from .credentials import File
+from .keeper import Keeper
+from .login import Logins
 from .members import Members
-from .native import Mutex
-from .runtime import BLOCKING, Runtime, now, run
+from .native import Mutex, now
+from .runtime import BLOCKING, Runtime, run
 from .session import IDLE, Session
 
 DAY = 24 * 60 * 60
@@ -49,11 +52,8 @@ class Client:
         timeout: float,
         discovers: bool,
     ) -> None:
-        self.runtime, self.codec, self.members = (
-            runtime,
-            codec,
-            Members(logins.current(), discovers),
-        )
+        self.runtime, self.codec = runtime, codec
+        self.members = Members(logins.latest, discovers)
         self.is_closed = False
         # The held locks of each thread or task, the latest last.
         self.holds: weakref.WeakKeyDictionary[object, list[Any]] = weakref.WeakKeyDictionary()
@@ -66,24 +66,27 @@ class Client:
         self.check_open()
         return self._process().cluster
 
-    async def session(self, *, keep: bool = False) -> Session:
+    async def session(self, deadline: float = math.inf, *, keep: bool = False) -> Session:
         """The session of this process. One that is lost is replaced.
 
         With `keep` it lasts until the client is closed, also if the program drops that.
         """
-        process, deadline = self._process(), now() + self._timeout
+        process, limit = self._process(), now() + self._timeout
         while True:
             with process.mutex:
                 self.check_open()
-                if process.session is None or not process.session.use():
-                    process.session = Session(process.cluster, self._ttl)
-                session = process.session
-            await session.opened(self.runtime)
+                if not (session := process.session) or not session.use():
+                    Keeper(session := Session(process.cluster, self._ttl)).start()
+                    process.session = session
+                elif session.is_open and not keep:
+                    return session
+            await session.opened(self.runtime, deadline)
             if session.use(keep=keep):
                 KEPT.update([self] if keep else [])
                 return session
-            if now() > deadline and session.lease.loss() != IDLE:
-                raise Unavailable(f"replies take longer than ttl={self._ttl}: raise it")
+            if now() > min(limit, deadline) and (loss := session.lease.loss()) != IDLE:
+                self.check_open()
+                raise Unavailable(f"no session with ttl={self._ttl} lasts: {loss}")
 
     async def close(self, runtime: Runtime) -> None:
         self.is_closed = True

@@ -1,207 +1,235 @@
-"""Sends commands that do no harm twice to one node after the other, until one answers."""
+"""Sends requests that do no harm twice to one node after the other, until one answers."""
 
 import os
-import random
-import ssl
+import weakref
+from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
-from typing import Any, NamedTuple
+from typing import Any
 
-from redis import AuthenticationError
-
-from ..errors import OutcomeUnknown, Rejected, Unavailable
-from .connection import DENIALS, Command, Connection, checked, is_error, pairs, targets_of
-from .login import Login, Logins, Node
+from ..errors import Rejected
+from .channel import REQUEST_BYTES_MAX, Channel, Interrupted, new_channel
+from .connection import Connection, silence
+from .connector import FAILURES, Connector, hello
+from .login import Logins, Node
 from .members import Members
-from .runtime import TURNS_MAX, Runtime, now
+from .native import Mutex, now, poll
+from .resp import Command, ErrorReply, checked, encode, is_error
+from .retry import ATTEMPT_TIMEOUT_MAX, ATTEMPT_TIMEOUT_MIN, Retry
+from .runtime import TURNS_MAX, Runtime
 
-HELLO = ("HELLO", 2, "IDENTIFY", "warlock-python")
-FINAL_UNKNOWN = "UNKNOWN repeating cannot tell"
-
-SURVEY_EVERY = 2.0
-BACKOFF_MIN, BACKOFF_MAX = 0.02, 0.25
-# The cluster recognizes a late duplicate of a lock request only after the lesser time.
-PATIENCE_MIN, PATIENCE_MAX = 0.5, 2.0
-
-
-class Answer(NamedTuple):
-    reply: Any
-    sent: float  # A moment before the attempt that has this reply.
-    was_unknown: bool  # Whether an earlier attempt may have been executed.
+# The node has not executed the request, and another node or a later attempt may.
+NOT_SERVED = ("CLUSTERDOWN", "LOADING", "TRYAGAIN")
+# Seconds between two requests for the list of nodes.
+DISCOVERY_INTERVAL = 2.0
+DISCOVERY = encode([hello(2)])
+# Seconds of silence after which a connection is checked before it is used, and after which it is
+# replaced, because a firewall may have forgotten it.
+IDLE_UNCHECKED, IDLE_MAX = 0.01, 60.0
 
 
-def is_down(failure: Exception) -> bool:
-    return bool(getattr(failure, "errno", None))
+def transaction_outcome(replies: list[Any]) -> Any:
+    """The last reply of a transaction, with the cause in place of an EXECABORT."""
+    last = replies[-1]
+    cause = next(filter(is_error, replies[:-1]), None)
+    if cause and is_error(last, "EXECABORT"):
+        return cause
+    if cause and isinstance(last, list) and len(last) == 1 and is_error(last[0], "EXECABORT"):
+        return [cause]
+    return last
 
 
-class Attempts:
-    """What the failed attempts of one call have found."""
-
-    def __init__(self) -> None:
-        self.failures: dict[Node, Exception] = {}
-        self.unknown = 0
-
-    def are_all(self, *kinds: type[Exception]) -> bool:
-        """Whether some nodes have failed in these ways, and the others are down."""
-        running = [it for it in self.failures.values() if not is_down(it)]
-        return bool(running) and all(isinstance(it, kinds) for it in running)
-
-    def error(self, *, has_effect: bool) -> Exception:
-        reasons = "; ".join(f"{node}: {failure}" for node, failure in self.failures.items())
-        if has_effect and self.unknown:
-            return OutcomeUnknown(f"the command may have been executed: {reasons}")
-        rejections = (it for it in self.failures.values() if not isinstance(it, OSError))
-        return next(rejections, Unavailable(f"no node serves: {reasons}"))
+def first_error_or_all(replies: list[Any]) -> Any:
+    return next(filter(is_error, replies), replies)
 
 
 class Cluster:
-    """The connections of one process. Each is used by one call at a time."""
+    """The connections of one process, except that of its session's stream.
+
+    Short commands share a channel. A transaction, a large request and a blocking read each take a
+    connection to themselves, so that they neither delay nor disturb other callers.
+    """
 
     def __init__(self, logins: Logins, members: Members, name: str, ttl: float, timeout: float):
         self.members, self.name, self.timeout = members, name, timeout
+        self.connector = Connector(logins, members, name)
+        self.read_commands: frozenset[bytes] = frozenset()  # The first session fetches them.
         # A renewal has time to try several nodes.
-        self.patience = max(PATIENCE_MIN, min(ttl / 8, timeout / 4, PATIENCE_MAX))
-        self._logins, self._pid = logins, os.getpid()
+        longest = min(ttl / 8, timeout / 4, ATTEMPT_TIMEOUT_MAX)
+        self.attempt_timeout = max(ATTEMPT_TIMEOUT_MIN, longest)
+        self._channels: weakref.WeakKeyDictionary[object, Channel] = weakref.WeakKeyDictionary()
         self._idle: list[Connection] = []
-        self._surveyed = now()
+        self._mutex, self._pid = Mutex(), os.getpid()
+        self._discovered_at = now()
         self._is_closed = False
+
+    def retry(self, timeout: float | None = None) -> Retry:
+        """For a request that is repeated for so many seconds, or for the client's timeout."""
+        return Retry(now() + (self.timeout if timeout is None else timeout), self.attempt_timeout)
 
     async def query(self, runtime: Runtime, *command: bytes | str | int) -> Any:
         """The reply to one command. An error reply is raised."""
-        return checked((await self.call(runtime, command)).reply)
+        return checked(await self.send(runtime, [command]))
 
-    async def call(
+    async def query_all(self, runtime: Runtime, commands: Sequence[Command]) -> list[Any]:
+        """The replies to commands that are sent together. An error reply is raised."""
+        if len(commands) == 1:
+            return [await self.query(runtime, *commands[0])]
+        replies = await self.send(runtime, commands, combine=first_error_or_all)
+        return list(checked(replies))
+
+    async def send(
         self,
         runtime: Runtime,
-        *commands: Command,
-        timeout: float | None = None,
+        commands: Sequence[Command] | Callable[[], Sequence[Command]],
+        retry: Retry | None = None,
+        *,
         blocks: float = 0,
-        has_effect: bool = False,
-    ) -> Answer:
+        combine: Callable[[list[Any]], Any] = transaction_outcome,
+    ) -> Any:
         """Repeats one command or transaction until it has a reply, which may be an error.
 
-        `blocks` is how long it may wait in a node. If no node answers, a call that `has_effect`
-        tells `OutcomeUnknown` from `Unavailable`.
+        A function gives the commands anew for each attempt. `blocks` is the number of seconds for
+        which the command may wait in a node. `combine` makes one reply of several.
         """
-        deadline = now() + (timeout or self.timeout) + blocks
-        attempts, patience, backoff = Attempts(), self.patience, BACKOFF_MIN
-        async with nullcontext() if blocks else runtime.turn("connection"):
+        retry = retry or self.retry(self.timeout + blocks)
+        while True:
+            if os.getpid() != self._pid:
+                raise Rejected("this call was begun by the parent process")
             node = self.members.current
-            while True:
-                for _ in self.members.nodes:
-                    # A node that hangs must leave time for the next one.
-                    allowed = max(min(patience, (deadline - now()) / 2), PATIENCE_MIN)
-                    try:
-                        connection = await self._borrow(runtime, node, allowed)
-                        connection.patience += blocks
-                        return await self._attempt(connection, commands, attempts)
-                    except (OSError, Rejected, AuthenticationError) as failure:
-                        attempts.failures[node] = failure
-                    node = self.members.current = self.members.after(node)
-                    if now() >= deadline:
-                        raise attempts.error(has_effect=has_effect)
-                if attempts.are_all(Rejected, AuthenticationError):
-                    raise attempts.error(has_effect=has_effect)
-                if attempts.are_all(TimeoutError, AuthenticationError):
-                    patience *= 4  # The nodes may be far away, or delay logins after wrong ones.
-                await runtime.sleep(backoff * random.uniform(0.5, 1))
-                backoff = min(backoff * 2, BACKOFF_MAX)
-
-    async def connect(self, runtime: Runtime, node: Node, patience: float) -> Connection:
-        """A new connection that has logged in, at any address of the node's name."""
-        login = self._logins.current()
-        failures: list[Exception] = []
-        for target in sorted(await targets_of(node, runtime), key=self.members.failed_at):
+            batch = commands() if callable(commands) else commands
+            request = encode(batch)
             try:
-                return await self._open(Connection(node, target, runtime, patience), login)
-            except (OSError, Rejected, AuthenticationError) as failure:
-                self.members.suspect(target)
-                failures.append(failure)
-        # A node that may still answer counts most, and an address without a node least.
-        raise min(failures, key=lambda it: (is_down(it), not isinstance(it, OSError)))
+                if blocks or len(batch) > 1 or len(request) > REQUEST_BYTES_MAX:
+                    async with nullcontext() if blocks else runtime.turn():
+                        return await self._send_alone(
+                            runtime, node, retry, request, len(batch), blocks, combine
+                        )
+                return await self._send_shared(runtime, node, retry, request)
+            except FAILURES as failure:
+                retry.note(self.members, node, failure)
+            await retry.pause(runtime, self.connector)
 
     def close(self) -> None:
-        """Closes the idle connections, and the others when their calls end."""
+        """Closes the idle connections, and the others when their requests end."""
         self._is_closed = True
+        with self._mutex:
+            for channel in list(self._channels.values()):
+                channel.retire()
+            self._channels.clear()
         with suppress(IndexError):
             while True:
                 self._idle.pop().close()
 
-    async def _open(self, connection: Connection, login: Login) -> Connection:
+    async def _send_shared(self, runtime: Runtime, node: Node, retry: Retry, request: bytes) -> Any:
+        channel = self._channels.get(runtime.scheduler())
+        if not (channel and self._is_usable(channel, node)):
+            channel = await self._open_channel(runtime, node, retry)
+        assert channel.connection
+        timeout, was_unknown = retry.timeout(), retry.is_unknown
         try:
-            await connection.open()
-            if login.tls and (connection.node.port or login.has_certificate):
-                await connection.start_tls(login.tls)
-            await self._log_in(connection, login)
+            if self._is_discovery_due():
+                self.connector.admit(node, await channel.exchange(runtime, timeout, DISCOVERY))
+            retry.is_unknown = True
+            return served(await channel.exchange(runtime, timeout, request), retry, was_unknown)
+        except FAILURES as failure:
+            self._blame(channel.connection, failure)
+            raise
+        finally:
+            if self._is_closed:
+                channel.retire()
+
+    def _is_usable(self, channel: Channel, node: Node) -> bool:
+        if not (connection := channel.connection) or not self.members.leads_to(connection, node):
+            return False
+        if (idle := now() - connection.heard_at) > IDLE_UNCHECKED:
+            channel.check()  # A request to a closed connection would have an unknown outcome.
+        return not channel.failure and idle < IDLE_MAX
+
+    async def _open_channel(self, runtime: Runtime, node: Node, retry: Retry) -> Channel:
+        """Of the callers that need a new channel, one connects for all."""
+        scheduler, own, timeout = runtime.scheduler(), new_channel(runtime), retry.timeout()
+        try:
+            with self._mutex:
+                channel = self._channels.get(scheduler)
+                if not channel or not (channel.is_opening() or self._is_usable(channel, node)):
+                    if channel:
+                        channel.retire()
+                    channel = self._channels[scheduler] = own
+            if channel is own:
+                own.start(await self.connector.connect(runtime, node, timeout, retry.deadline))
+                return own
+        except BaseException as error:
+            own.fail(error if isinstance(error, FAILURES) else Interrupted("a call was cancelled"))
+            raise
+        deadline = max(retry.deadline, now() + timeout)
+        if not await runtime.until(channel.opened, lambda: not channel.is_opening(), deadline):
+            raise silence(timeout)
+        if channel.failure and node == self.members.current:
+            raise type(channel.failure)(*channel.failure.args)
+        if channel.failure or not channel.connection or channel.connection.node != node:
+            raise Interrupted(str(channel.failure or "another node serves by now"))
+        return channel
+
+    async def _send_alone(
+        self,
+        runtime: Runtime,
+        node: Node,
+        retry: Retry,
+        request: bytes,
+        count: int,
+        blocks: float,
+        combine: Callable[[list[Any]], Any],
+    ) -> Any:
+        timeout, was_unknown = retry.timeout(), retry.is_unknown
+        connection = self._take_idle(node)
+        connection = connection or await self.connector.connect(
+            runtime, node, timeout, retry.deadline
+        )
+        try:
+            if self._is_discovery_due():
+                [answer] = await connection.exchange(runtime, timeout, DISCOVERY, 1)
+                self.connector.admit(node, answer)
+            retry.is_unknown = True
+            replies = await connection.exchange(runtime, timeout + blocks, request, count)
+            reply = served(combine(replies), retry, was_unknown)
         except BaseException as error:
             connection.close()
-            if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
-                advice = "check that the cluster has TLS, the CA, and the client certificate"
-                raise Rejected(f"TLS with {connection.node} fails; {advice}: {error}") from error
+            self._blame(connection, error)
             raise
-        return connection
-
-    async def _log_in(self, connection: Connection, login: Login) -> None:
-        node = connection.node
-        has_auth = login.password or (login.username and not login.has_certificate)
-        auth = ("AUTH", login.username or "default", login.password) if has_auth else ()
-        select = [("SELECT", login.db)] if login.db else []
-        replies = await connection.exchange((*HELLO, *auth, "SETNAME", self.name), *select)
-        for reply in filter(is_error, replies):
-            if is_error(reply, "NOAUTH"):
-                raise AuthenticationError(f"{node} needs a username and password, or credentials")
-            if is_error(reply, *DENIALS):
-                raise AuthenticationError(f"{node}: {reply.text}")
-            if is_error(reply, "ERR Syntax", "ERR unknown"):
-                raise Rejected(f"{node} is not a node of Warlock 0.2 or later")
-            raise ConnectionError(reply.text)
-        hello = pairs(replies[0])
-        if login.username and hello[b"user"] != login.username:
-            raise AuthenticationError(
-                "the client certificate does not log in the user: check that the user "
-                "is on, and that tls-auth-clients-user is CN"
-            )
-        self.members.admit(node, hello)
-
-    async def _borrow(self, runtime: Runtime, node: Node, patience: float) -> Connection:
-        if os.getpid() != self._pid:
-            raise Rejected("this call was begun by the parent process")
-        with suppress(IndexError):
-            while not self.members.leads_to(idle := self._idle.pop(), node) or idle.has_input():
-                idle.close()
-            idle.runtime, idle.patience = runtime, patience
-            return idle
-        return await self.connect(runtime, node, patience)
-
-    async def _attempt(
-        self, connection: Connection, commands: tuple[Command, ...], attempts: Attempts
-    ) -> Answer:
-        try:
-            if (sent := now()) > self._surveyed + SURVEY_EVERY:
-                self._surveyed = sent
-                [hello] = await connection.exchange(HELLO)
-                if is_error(hello):
-                    raise ConnectionError(hello.text)
-                self.members.admit(connection.node, pairs(hello))
-            attempts.unknown += 1
-            replies = await connection.exchange(*commands)
-            # The first error in a transaction is the cause of the others.
-            reply = next(filter(is_error, replies), replies[-1])
-            if is_error(reply, "UNKNOWN ") and not is_error(reply, FINAL_UNKNOWN):
-                raise ConnectionError(reply.text)
-            attempts.unknown -= 1
-            if is_error(reply, "CLUSTERDOWN ", "LOADING ", "TRYAGAIN "):
-                # A script can fail in the last two ways after it has written.
-                attempts.unknown += is_error(reply, "TRYAGAIN ")
-                raise ConnectionError(reply.text)
-        except BaseException as error:
-            connection.close()
-            if isinstance(error, OSError):
-                self.members.suspect(connection.target)
-            raise
-        self.members.current = connection.node
-        may_be_in_transaction = len(commands) > 1 and is_error(reply)
+        may_be_in_transaction = count > 1 and is_error(reply)
         if self._is_closed or may_be_in_transaction or len(self._idle) > TURNS_MAX:
             connection.close()
         else:
             self._idle.append(connection)
-        return Answer(reply, sent, attempts.unknown > 0)
+        return reply
+
+    def _take_idle(self, node: Node) -> Connection | None:
+        with suppress(IndexError):
+            while idle := self._idle.pop():
+                is_fresh = now() - idle.heard_at < IDLE_MAX and not poll(idle.descriptor, 0)
+                if is_fresh and self.members.leads_to(idle, node):
+                    return idle
+                idle.close()
+        return None
+
+    def _is_discovery_due(self) -> bool:
+        if is_due := (time := now()) > self._discovered_at + DISCOVERY_INTERVAL:
+            self._discovered_at = time
+        return is_due
+
+    def _blame(self, connection: Connection, error: BaseException) -> None:
+        is_fault = isinstance(error, FAILURES) and not isinstance(error, Interrupted)
+        # All callers of a channel fail together, and the first one speaks for them.
+        if is_fault and self.members.failed_at(connection.target) < connection.opened_at:
+            self.members.suspect(connection.target)
+
+
+def served(reply: Any, retry: Retry, was_unknown: bool) -> Any:
+    """Notes that an attempt has its reply. Raises if the reply calls for another attempt."""
+    if type(reply) is not ErrorReply:
+        retry.is_unknown = was_unknown
+        return reply
+    retry.is_unknown = was_unknown or reply.code == "UNKNOWN"
+    if reply.code == "UNKNOWN" or reply.code in NOT_SERVED:
+        raise ConnectionError(reply.text)
+    return reply

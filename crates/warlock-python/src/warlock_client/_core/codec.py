@@ -1,33 +1,55 @@
 """Converts arguments and replies as the installed redis-py does."""
 
+import math
+import numbers
+from decimal import Decimal
 from typing import Any, NamedTuple
 
 import redis
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
-from .commands import READS
-from .connection import ErrorReply
+from .resp import ErrorReply
+
+# The greatest exponent of a number that is sent in plain digits.
+EXPONENT_MAX = 4000
+INTERNAL_OPTIONS = (NEVER_DECODE, EMPTY_RESPONSE, "keys")
 
 
 class Call(NamedTuple):
     """What a command method of redis-py asks for."""
 
     name: str
-    words: list[bytes]
+    arguments: list[bytes]  # The first is the name of the command.
     options: dict[str, Any]
 
-    @property
-    def is_read(self) -> bool:
-        return self.words[0].lower() in READS
+
+def plain_digits(number: numbers.Real | Decimal) -> bytes:
+    """A whole number of any type becomes an integer, and no number has an exponent."""
+    if isinstance(number, numbers.Integral):
+        return b"%d" % int(number)
+    if not isinstance(number, Decimal):
+        if not math.isfinite(number):
+            return repr(float(number)).encode()
+        is_exact = isinstance(number, numbers.Rational) and number.denominator == 1
+        number = Decimal(str(number) if is_exact else repr(float(number)))
+    if not number.is_finite() or abs(number.adjusted()) > EXPONENT_MAX:
+        raise redis.DataError(f"{number} cannot be sent in plain digits: pass it as a string")
+    return b"%d" % int(number) if number == int(number) else format(number, "f").encode()
 
 
 class Codec:
     def __init__(self, decode_responses: bool) -> None:
-        # It never connects.
+        # This client never connects.
         self.model: Any = redis.Redis(protocol=2, decode_responses=decode_responses)
         self.encoder: Any = self.model.get_encoder()
 
     def encode(self, value: Any) -> bytes:
+        if type(value) is str:
+            return value.encode()
+        if type(value) is int:
+            return b"%d" % value
+        if type(value) not in (bytes, bool) and isinstance(value, numbers.Real | Decimal):
+            return plain_digits(value)
         return bytes(self.encoder.encode(value))
 
     def decode(self, reply: Any) -> Any:
@@ -45,7 +67,7 @@ class Codec:
             return call.options.get(EMPTY_RESPONSE, reply.exception())
         if NEVER_DECODE not in call.options:
             reply = self.decode(reply)
-        internal = (NEVER_DECODE, EMPTY_RESPONSE, "keys")
-        options = {name: value for name, value in call.options.items() if name not in internal}
-        callback = self.model.response_callbacks.get(call.name)
-        return callback(reply, **options) if callback else reply
+        if not (callback := self.model.response_callbacks.get(call.name)):
+            return reply
+        options = {name: it for name, it in call.options.items() if name not in INTERNAL_OPTIONS}
+        return callback(reply, **options)

@@ -1,56 +1,25 @@
-"""One RESP2 connection.
+"""One connection to a node.
 
 redis-py's connections are either blocking or bound to one event loop. This one has a non-blocking
-socket, so threads and tasks share one pool and one implementation. TLS works on buffers, because
-gevent and eventlet would tie an `SSLSocket` to one thread.
+socket, so threads and tasks share one implementation. TLS works on buffers, because gevent and
+eventlet would tie an `SSLSocket` to one thread.
 """
 
 import _socket
 import os
 import socket
 import ssl
-from collections.abc import Sequence
+from collections import deque
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any, NamedTuple
-
-import redis
 
 from ..errors import Rejected
 from .login import Node
-from .native import poll
-from .runtime import Runtime, now
-
-Command = Sequence[bytes | str | int]
+from .native import Mutex, now
+from .resp import Parser, Push
+from .runtime import Runtime
 
 CHUNK_BYTES = 64 * 1024
-DENIALS = ("NOAUTH", "WRONGPASS", "NOPERM", "DENIED")
-
-
-@dataclass(frozen=True)
-class ErrorReply:
-    text: str
-
-    def exception(self) -> Exception:
-        """What redis-py raises for it."""
-        parser: Any = redis.connection.DefaultParser
-        error: Exception = parser.parse_error(self.text)
-        return error
-
-
-def is_error(reply: Any, *starts: str) -> bool:
-    """Whether this is an error, and one that begins in one of these ways if any are given."""
-    return isinstance(reply, ErrorReply) and reply.text.startswith(starts or "")
-
-
-def checked(reply: Any) -> Any:
-    if isinstance(reply, ErrorReply):
-        raise reply.exception()
-    return reply
-
-
-def pairs(reply: list[Any]) -> dict[Any, Any]:
-    return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
 class Target(NamedTuple):
@@ -60,124 +29,132 @@ class Target(NamedTuple):
     address: Any
 
 
-async def targets_of(node: Node, runtime: Runtime) -> list[Target]:
-    if node.port is None:
-        return [Target(socket.AF_UNIX, node.host)]
-    return [Target(it[0], it[4]) for it in await runtime.resolve(node.host, node.port)]
-
-
 class Connection:
-    """Whoever uses it sets `runtime`, and `patience`: the seconds of silence that are a failure."""
+    """A `timeout` in its methods is the number of seconds of silence that is a failure."""
 
-    def __init__(self, node: Node, target: Target, runtime: Runtime, patience: float) -> None:
-        self.node, self.runtime, self.patience = node, runtime, patience
-        self.target, self.began = target, now()
+    def __init__(self, node: Node, target: Target) -> None:
+        self.node, self.target = node, target
+        self.opened_at = self.heard_at = now()
+        self.pushes: deque[Push] = deque()
+        self.output: bytes | memoryview = b""  # What the socket has not taken yet.
         self._pid = os.getpid()
+        self._parser = Parser()
+        self._tls: ssl.SSLObject | None = None
+        self._tls_mutex = Mutex()
+        self._tls_input, self._tls_output = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._socket = _socket.socket(target.family)
         self._socket.setblocking(False)
-        self._input = bytearray()
-        self._tls: ssl.SSLObject | None = None
-        self._received, self._unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.descriptor = self._socket.fileno()
 
-    async def open(self) -> None:
+    def __del__(self) -> None:
+        with suppress(AttributeError):
+            self._socket.close()
+
+    async def open(self, runtime: Runtime, timeout: float) -> None:
         if self.node.port:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         try:
             self._socket.connect(self.target.address)
         except BlockingIOError:
-            await self._wait(write=True)
+            await self._wait(runtime, timeout, write=True)
         if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
 
-    async def start_tls(self, context: ssl.SSLContext) -> None:
-        name = self.node.host if self.node.port else "localhost"
-        self._tls = context.wrap_bio(self._received, self._unsent, server_hostname=name)
+    async def start_tls(self, runtime: Runtime, timeout: float, context: ssl.SSLContext) -> None:
+        # A certificate has its names without the final dot.
+        name = self.node.host.removesuffix(".") if self.node.port else "localhost"
+        self._tls = context.wrap_bio(self._tls_input, self._tls_output, server_hostname=name)
         while True:
             with suppress(ssl.SSLWantReadError):
-                return self._tls.do_handshake()  # Its last message leaves with the first command.
-            await self._send(self._unsent.read())
-            self._received.write(await self._chunk())
+                return self._tls.do_handshake()  # Its last message leaves with the first request.
+            self.output = self._tls_output.read()
+            await self._drain(runtime, timeout)
+            await self._wait(runtime, timeout, write=False)
+            self._tls_input.write(self._read())
 
-    async def exchange(self, *commands: Command) -> list[Any]:
-        """Sends the commands together, and returns their replies."""
-        output = bytearray()
-        for command in commands:
-            output += b"*%d\r\n" % len(command)
-            for word in command:
-                encoded = word if isinstance(word, bytes) else str(word).encode()
-                output += b"$%d\r\n%b\r\n" % (len(encoded), encoded)
-        if self._tls:
-            while output:
-                del output[: self._tls.write(output)]
-        await self._send(self._unsent.read() if self._tls else output)
-        return [await self.read() for _ in commands]
+    async def exchange(
+        self, runtime: Runtime, timeout: float, request: bytes, count: int
+    ) -> list[Any]:
+        """Sends `count` commands and returns their replies. Nobody else may use the connection."""
+        self.send(request)
+        await self._drain(runtime, timeout)
+        replies: list[Any] = []
+        while len(replies) < count:
+            await self._wait(runtime, timeout, write=False)
+            replies += self.receive()
+        return replies
 
-    async def read(self) -> Any:
-        while (end := self._input.find(b"\r\n")) < 0 and len(self._input) < CHUNK_BYTES:
-            await self._receive()
-        line = self._take(end)
-        kind, rest = line[:1], line[1:]
-        if kind == b"+":
-            return rest
-        if kind == b"-":
-            return ErrorReply(rest.decode(errors="replace"))
-        if kind not in b":$*" or not rest.removeprefix(b"-").isdigit():
-            raise Rejected(f"{self.node} does not speak the Redis protocol: use the client port")
-        number = int(rest)
-        if kind == b":":
-            return number
-        if number < 0:
-            return None
-        if kind == b"*":
-            return [await self.read() for _ in range(number)]
-        while len(self._input) < number + 2:
-            await self._receive()
-        return self._take(number)
+    def send(self, request: bytes = b"") -> None:
+        """Sends as much as the socket takes, and leaves the rest in `output`."""
+        if self._tls and request:
+            with self._tls_mutex:
+                rest = memoryview(request)
+                while rest:
+                    rest = rest[self._tls.write(rest) :]
+                request = self._tls_output.read()
+        data = bytes(self.output) + request if request else self.output
+        try:
+            sent = self._socket.send(data)
+        except BlockingIOError:
+            sent = 0
+        self.output = memoryview(data)[sent:] if sent < len(data) else b""
 
-    def has_input(self, seconds: float = 0) -> bool:
-        """Blocks until there is something to read, which may be the end of the connection."""
-        return bool(self._input) or poll(self._socket.fileno(), seconds)
+    def receive(self) -> list[Any]:
+        """The replies that have arrived, without waiting. Pushes go to `pushes`."""
+        data = self._read()
+        if self._tls and data:
+            plain = []
+            # All whole records are taken, so no input is left where a poll would miss it.
+            with self._tls_mutex, suppress(ssl.SSLWantReadError):
+                self._tls_input.write(data)
+                while record := self._tls.read(CHUNK_BYTES):
+                    plain.append(record)
+            data = b"".join(plain)
+        try:
+            replies = self._parser.feed(data)
+        except ValueError:
+            text = f"{self.node} does not speak the Redis protocol: use the client port"
+            raise Rejected(text) from None
+        if Push not in map(type, replies):
+            return replies
+        self.pushes.extend(it for it in replies if type(it) is Push)
+        return [it for it in replies if type(it) is not Push]
 
     def close(self) -> None:
+        """Closes the socket. Nobody else may use the connection."""
         self._socket.close()
 
-    async def _send(self, data: bytes | bytearray) -> None:
-        rest = memoryview(data)
-        while rest:
-            try:
-                rest = rest[self._socket.send(rest) :]
-            except BlockingIOError:
-                await self._wait(write=True)
+    def shut_down(self) -> None:
+        """Wakes all who wait for the socket. The descriptor stays valid while they use it."""
+        if os.getpid() == self._pid:
+            with suppress(OSError):
+                self._socket.shutdown(socket.SHUT_RDWR)
 
-    async def _receive(self) -> None:
-        chunk = await self._chunk()
-        if not self._tls:
-            self._input += chunk
-            return
-        self._received.write(chunk)
-        # All whole records are taken, so no input is left where a poll would miss it.
-        with suppress(ssl.SSLWantReadError):
-            while plain := self._tls.read(CHUNK_BYTES):
-                self._input += plain
-
-    async def _chunk(self) -> bytes:
-        while True:
-            await self._wait(write=False)
-            with suppress(BlockingIOError):
-                if chunk := self._socket.recv(CHUNK_BYTES):
-                    return chunk
-                raise ConnectionResetError("it closed the connection")
-
-    async def _wait(self, *, write: bool) -> None:
-        if not await self.runtime.ready(self._socket.fileno(), self.patience, write=write):
-            raise TimeoutError(f"no answer within {self.patience:.1f} s")
+    def _read(self) -> bytes:
         # A greenlet that waited during a fork runs on in the child.
         if os.getpid() != self._pid:
             raise ConnectionError("the connection belongs to the parent process")
+        try:
+            data = self._socket.recv(CHUNK_BYTES)
+        except BlockingIOError:
+            return b""
+        if not data:
+            raise ConnectionResetError("it closed the connection")
+        self.heard_at = now()
+        return data
 
-    def _take(self, length: int) -> bytes:
-        """Removes so many bytes of the input, and the line end behind them."""
-        taken = bytes(self._input[:length])
-        del self._input[: length + 2]
-        return taken
+    async def _drain(self, runtime: Runtime, timeout: float) -> None:
+        while self.output:
+            await self._wait(runtime, timeout, write=True)
+            self.send()
+
+    async def _wait(self, runtime: Runtime, timeout: float, *, write: bool) -> None:
+        if not await runtime.ready(self.descriptor, timeout, write=write):
+            raise silence(timeout)
+        if os.getpid() != self._pid:
+            raise ConnectionError("the connection belongs to the parent process")
+
+
+def silence(seconds: float) -> TimeoutError:
+    return TimeoutError(f"no answer within {seconds:.1f} s")

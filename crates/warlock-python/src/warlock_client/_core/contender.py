@@ -2,75 +2,25 @@
 
 import math
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import Any
 
 from redis import RedisError
 from redis.exceptions import NoPermissionError
 
 from ..errors import LockLost, LockTimeout, Unavailable
-from . import arguments
 from .client import Client
-from .connection import Command, checked, is_error, pairs
-from .ledger import Claim, Request
-from .native import log
-from .runtime import now
+from .native import log, now
+from .requests import CAUSES, Grant, Leftover, Request
+from .resp import Command, checked, is_error, pairs
 from .session import Session
+from .terms import Terms
 
-NAMES_MAX = 32
-PERMITS_MAX = 2**31 - 1
+# Seconds that a single try or a short wait has to outlast a failover, and then to leave the queue.
+ANSWER_TIMEOUT = 1.0
+# Longer limits are not sent, as the cluster's clock could not hold their ends.
+LIMIT_SECONDS_MAX = 10**9
 BROKEN_OFF = "its holder was interrupted by an exception"
-OVERDUE = "it was held for longer than max_hold"
-REVOKED = "it was force-released or has expired, or the user may not read its name"
-
-
-class Terms(NamedTuple):
-    """What is asked for."""
-
-    names: list[bytes]
-    wait: float
-    mode: Command = ()
-    candidate: str | None = None
-    max_hold: float = math.inf
-    is_reentrant: bool = False
-
-    @classmethod
-    def of(
-        cls,
-        names: list[arguments.Text],
-        wait: float | None,
-        shared: bool,
-        permits: int | None,
-        reentrant: bool,
-        max_hold: float | None,
-    ) -> "Terms":
-        unique = list(dict.fromkeys(map(arguments.lock_name, names)))
-        arguments.integer("the number of names", len(unique), 1, NAMES_MAX)
-        mode: Command = ("SHARED",) if arguments.flag("shared", shared) else ()
-        if permits is not None:
-            if shared:
-                raise ValueError("a lock is either shared or has permits: give only one of them")
-            mode = ("PERMITS", arguments.integer("permits", permits, 1, PERMITS_MAX))
-        return cls(
-            unique,
-            arguments.limit("wait", wait),
-            mode,
-            max_hold=arguments.longest_hold(max_hold),
-            is_reentrant=arguments.flag("reentrant", reentrant),
-        )
-
-    def is_same_lock(self, other: "Terms") -> bool:
-        is_alike = (self.mode, self.candidate) == (other.mode, other.candidate)
-        return is_alike and {*self.names} == {*other.names}
-
-    def may_wait_for(self, held: "list[Terms]") -> bool:
-        """Whether a request that is not granted at once may need one of these to be released."""
-        modes = [it.mode for it in held if {*it.names} & {*self.names}]
-        if "PERMITS" in self.mode and all("PERMITS" in it for it in modes):
-            return len(modes) >= min(int(it[1]) for it in [self.mode, *modes])
-        return bool(modes)
-
-    def __str__(self) -> str:
-        return ", ".join(repr(name.decode(errors="replace")) for name in self.names)
+OVERDUE = CAUSES[b"overdue"]
 
 
 class Contender:
@@ -78,7 +28,7 @@ class Contender:
 
     session: Session
     request: Request
-    token: int
+    token = 0
 
     def __init__(self, client: Client, terms: Terms, *, is_own_rival: bool) -> None:
         self.client, self.terms = client, terms
@@ -86,22 +36,22 @@ class Contender:
         self.hold_end = math.inf
         self._must_warn = is_own_rival and terms.wait > 0
         self._is_entered = False
-        self._final_loss: str | None = None
-        # `release_after` has found a loss, which the end of the block reports too.
+        self._may_exist = False  # Whether the cluster may have the request.
+        self._loss: str | None = None
+        # `commit` has found a loss, which the end of the block reports too.
         self._owes_loss = False
 
     async def acquire(self) -> None:
-        deadline = now() + self.terms.wait
+        start = now()
+        deadline = start + self.terms.wait
         try:
-            while not await self._contend(deadline):
-                if now() >= deadline and not self.session.lease.loss():
-                    text = f"lock {self.terms} was not free within {self.terms.wait} s"
-                    raise LockTimeout(text + await self._holder())
-        except GeneratorExit:
-            raise  # A coroutine that is being destroyed cannot wait.
+            while not await self._contend(deadline, max(deadline, start + ANSWER_TIMEOUT)):
+                pass
+        except (GeneratorExit, RedisError):
+            raise  # A coroutine that is being destroyed cannot wait, and a wait has one deadline.
         except BaseException:
             with suppress(RedisError):
-                await self._give_up(is_hurried=True)
+                await self._give_up(ANSWER_TIMEOUT)
             raise
 
     async def release(self, pending: BaseException | None, *, is_broken_off: bool) -> None:
@@ -114,50 +64,60 @@ class Contender:
         loss = self.loss()
         self._finish(loss or (BROKEN_OFF if is_broken_off else None))
         try:
-            if not await self._give_up(is_hurried=pending is not None):
-                self._finish(loss := loss or REVOKED)
+            # A loss is reported at once, and the session's thread can finish the release.
+            if cause := await self._give_up(ANSWER_TIMEOUT if pending or loss else None):
+                self._finish(loss := loss or cause)
         except RedisError as error:
             # The work was done under the lock, so it must not look as if it had failed.
             log.warning("lock %s will be released in the background: %s", self.terms, error)
         if loss and pending is None:
             self.check()
 
-    async def release_after(self, commands: list[Command]) -> list[Any]:
-        """Executes the commands and the release as one transaction, and returns their replies."""
+    async def commit(self, operations: Command) -> list[Any]:
+        """Sends LOCK.COMMIT with these arguments, and returns its reply unless that is FENCED."""
         self.check()
+        session, lock = self.session, (self.terms.names[0], self.token)
+
+        def build(serial: int, lowest: int) -> list[Command]:
+            return [(b"LOCK.COMMIT", session.id, serial, lowest, *lock, *operations)]
+
         self._finish(None)
-        release = ("LOCK.RELEASE", self.terms.names[0], self.token)
         try:
-            call = self.session.lanes.call
-            reply = await call(self.client.runtime, ["MULTI"], *commands, release, ["EXEC"])
-            replies: list[Any] = checked(reply)
-            if is_error(released := replies.pop(), "FENCED"):
-                self._finish(REVOKED)
+            reply = await session.calls.call(self.client.runtime, build)
+            if session.is_ended_by(reply) or checked(reply)[0] == b"FENCED":
+                self._finish(await self._cause_of_fence())
                 self._owes_loss = True
-                self.check()
-            if not is_error(released):
                 self._retire(None)
-            return replies
+                self.check()
+            self._retire(None)
+            return list(reply)
         except RedisError:
             with suppress(RedisError):
-                await self._give_up(is_hurried=True)
+                await self._give_up(ANSWER_TIMEOUT)
             raise
         finally:
             self.abandon()
 
     def abandon(self) -> None:
-        """Leaves whatever remains to the session's threads."""
+        """Leaves whatever remains to the session's thread."""
         if self._is_entered and not self.session.lease.is_inherited:
             if not self.is_released:
-                self._finish(self.loss() or BROKEN_OFF)
-            self._retire(self._claim())
+                self._finish((self.token and self.loss()) or BROKEN_OFF)
+            request, is_overdue = self.request, self._loss == OVERDUE
+            leftover = Leftover(request.name, request.owner, self.token or None, is_overdue)
+            self._retire(leftover if self._may_exist else None)
 
     def loss(self) -> str | None:
-        if self.is_released:
-            return self._final_loss
-        if now() >= self.hold_end:
-            return OVERDUE
-        return self.session.lease.loss() or (None if self.request.grant else REVOKED)
+        if self._loss or self.is_released:
+            return self._loss
+        loss = self.session.lease.loss()
+        if self.request.end.token >= self.token:
+            loss = str(self.request.end)
+        elif self.hold_end <= self.session.lease.deadline and now() >= self.hold_end:
+            loss = OVERDUE
+        if loss and not self.is_released:
+            self._loss = loss
+        return self._loss
 
     def check(self) -> None:
         if loss := self.loss():
@@ -167,90 +127,170 @@ class Contender:
 
     def _finish(self, loss: str | None) -> None:
         """Tells work that outlives its block, such as a thread, before the lock is freed."""
-        self._final_loss, self.is_released = loss, True
+        self.is_released, self._loss = True, self._loss or loss
         self.request.changed.notify()
 
-    async def _contend(self, deadline: float) -> bool:
-        """Asks, and waits for news. Returns whether the lock is held."""
+    async def _contend(self, deadline: float, answer_by: float) -> bool:
+        """Sends the request, and waits for news. Returns whether the lock is held."""
         try:
             # A waiter whose session is lost has nothing to stop, so it joins the queue again.
             if not self._is_entered or self.session.lease.loss():
-                self.session = session = await self.client.session()
-                self.request = session.request(self.terms.candidate or session.cluster.name)
-                self.request.client, self._is_entered = self.client, True
-                session.enter(self.request)
-            await self._ask()
+                await self._enter(answer_by)
+            await self._send(deadline, answer_by)
         except Unavailable as error:
             # A cluster that has never answered is more likely a wrong address than an outage.
-            if now() >= deadline or not self.client.members.cluster_id:
+            if now() >= answer_by or not self.client.members.cluster_id:
                 raise
             log.warning("still waiting for lock %s: %s", self.terms, error)
             return False
         request, lease = self.request, self.session.lease
-        if self._must_warn and not request.grant:
+        if not request.grant:
+            self._warn_of_own_lock()
+            await self.client.runtime.until(
+                request.changed,
+                lambda: request.grant or request.must_send or lease.loss(),
+                deadline,
+            )
+        if loss := lease.loss():
+            if now() >= answer_by:
+                self.client.check_open()
+                raise Unavailable(f"the wait for lock {self.terms} has no answer: {loss}")
+            return False
+        if self._take_grant():
+            return True
+        return now() >= deadline and await self._time_out()
+
+    async def _enter(self, deadline: float) -> None:
+        if self._is_entered:
+            self._retire(None)
+        self.session = session = await self.client.session(deadline)
+        label = self.terms.candidate or session.cluster.name
+        self.request = session.new_request(self.terms.names[0], label, self.client)
+        self._is_entered, self._may_exist = True, False
+        session.enter(self.request)
+
+    async def _send(self, deadline: float, answer_by: float) -> None:
+        request, session = self.request, self.session
+        retry = session.cluster.retry(min(answer_by - now(), session.cluster.timeout))
+        request.must_send, self._may_exist = False, True
+        try:
+            reply = await session.cluster.send(
+                self.client.runtime, lambda: [self._command(deadline)], retry
+            )
+        finally:
+            request.may_be_late = request.may_be_late or retry.is_unknown
+        if isinstance(reply, int):
+            request.replied = Grant(reply, 0)
+        elif isinstance(reply, list):
+            request.replied = Grant(*reply)
+        elif reply is None:
+            self._may_exist = False
+        elif is_error(reply, "NOPERM"):
+            raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
+        elif not session.is_ended_by(reply):
+            checked(reply)
+        if not request.grant and isinstance(reply, int | list):
+            request.must_send = True  # The grant has ended already.
+
+    def _command(self, deadline: float) -> Command:
+        terms, request = self.terms, self.request
+        command: list[bytes | int] = [b"LOCK.ACQUIRE", request.name, request.owner]
+        command += [b"SESSION", self.session.id]
+        if terms.wait:
+            left = deadline - now()
+            command += [b"QUEUE", 0 if left > LIMIT_SECONDS_MAX else milliseconds(left)]
+        if terms.max_hold <= LIMIT_SECONDS_MAX:
+            command += [b"HOLD", milliseconds(terms.max_hold)]
+        others = [b"ALSO", *terms.names[1:]] if len(terms.names) > 1 else ()
+        return (*command, *terms.mode, *others)
+
+    def _take_grant(self) -> bool:
+        request = self.request
+        if not (grant := request.grant):
+            return False
+        if self.terms.max_hold <= LIMIT_SECONDS_MAX:
+            self.hold_end = self.session.hold_end(grant, self.terms.max_hold)
+        self.token, request.replied, request.is_held = grant.token, grant, True
+        return True
+
+    async def _time_out(self) -> bool:
+        """Leaves the queue and raises `LockTimeout`, unless the lock was granted just in time."""
+        if self._may_exist and await self._cancel(ANSWER_TIMEOUT):
+            # The stream may be late, and only it or this reply has the time of the grant.
+            await self._send(now(), now() + ANSWER_TIMEOUT)
+            if self._take_grant():
+                return True
+        else:
+            self._retire(None)
+        text = f"lock {self.terms} was not free within {self.terms.wait} s"
+        raise LockTimeout(text + await self._describe_holder())
+
+    def _warn_of_own_lock(self) -> None:
+        if self._must_warn:
             self._must_warn = False
             advice = "release it first, or pass reentrant=True"
             if self.terms.is_reentrant:
                 advice = "only the same task enters again, with the same names and mode"
             log.warning("this thread or task waits for its own lock %s: %s", self.terms, advice)
-        await self.client.runtime.until(
-            request.changed, lambda: request.grant or request.must_ask or lease.loss(), deadline
-        )
-        if (token := request.grant) is None or lease.loss():
-            return False
-        self.token = request.taken = token
-        self.hold_end = now() + self.terms.max_hold
-        request.limit = self.hold_end, self._claim()
-        return True
 
-    async def _holder(self) -> str:
+    async def _describe_holder(self) -> str:
         """Names the oldest holder of the first name that has one, if the cluster tells in time."""
-        cluster, runtime = self.session.cluster, self.client.runtime
+        cluster = self.session.cluster
         with suppress(RedisError):
             for name in self.terms.names:
-                answer = await cluster.call(runtime, ["LOCK.INFO", name], timeout=cluster.patience)
-                for holder in map(pairs, pairs(checked(answer.reply))[b"holders"]):
-                    owner, age = holder[b"owner"].decode(), holder[b"age"] / 1000
+                info = await cluster.send(
+                    self.client.runtime, [("LOCK.INFO", name)], cluster.retry(0)
+                )
+                for holder in map(pairs, pairs(checked(info))[b"holders"]):
+                    owner, age = holder[b"owner"], holder[b"age"] / 1000
                     if owner != self.request.owner:
-                        shown = name.decode(errors="replace")
+                        shown, owner = (it.decode(errors="replace") for it in (name, owner))
                         return f": {owner} has held {shown!r} for {age:.1f} s"
         return ""
 
-    async def _ask(self) -> None:
-        self.request.must_ask = False
-        reply = await self._send(channel := self.session.channel)
-        if channel and is_error(reply, "NOPERM") and not is_error(reply := await self._send(None)):
-            self.session.channel = None
-        if is_error(reply, "NOPERM"):
-            raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
-        if not self.session.is_ended_by(reply) and isinstance(checked(reply), int):
-            self.request.note_grant(reply)
+    async def _cancel(self, timeout: float | None) -> int | None:
+        """Withdraws the request. Returns its token if it was granted."""
+        cluster, command = self.session.cluster, ("LOCK.CANCEL", self.request.name)
+        reply = await cluster.send(
+            self.client.runtime, [(*command, self.request.owner)], cluster.retry(timeout)
+        )
+        token: int | None = checked(reply)
+        return token
 
-    async def _send(self, channel: str | None) -> Any:
-        name, *others = self.terms.names
-        command = ["LOCK.ACQUIRE", name, self.request.owner, *self.terms.mode]
-        command += ["SESSION", self.session.id]
-        if self.terms.wait:
-            command += ["QUEUE", 0]
-        if channel:
-            command += ["NOTIFY", channel]
-        if others:
-            command += ["ALSO", *others]
-        return (await self.session.cluster.call(self.client.runtime, command)).reply
-
-    async def _give_up(self, *, is_hurried: bool) -> bool:
-        """False if the cluster says that the grant had ended before."""
-        if not self._is_entered or self.session.lease.loss():
-            return True
-        timeout = self.session.cluster.patience if is_hurried else None
-        has_lasted = await self.session.give_up(self.client.runtime, self._claim(), timeout)
+    async def _give_up(self, timeout: float | None) -> str | None:
+        """Ends the wait or the hold. Returns the cause if the hold had ended before."""
+        if not self._is_entered:
+            return None
+        session, request, cause = self.session, self.request, None
+        is_over = session.lease.loss() or 0 < self.token <= request.end.token
+        if self._may_exist and not is_over and (token := self.token or await self._cancel(timeout)):
+            command = session.release_command(request.name, token, self._loss == OVERDUE)
+            retry = session.cluster.retry(timeout)
+            reply = await session.cluster.send(self.client.runtime, [command], retry)
+            if not (is_error(reply, "FENCED") or session.is_ended_by(reply)):
+                checked(reply)
+            elif self.token and not self._loss:
+                cause = await self._cause_of_fence()
+                # An attempt whose reply was lost may have been the release.
+                if retry.is_unknown and request.end.cause in (b"", b"released"):
+                    cause = None
         self._retire(None)
-        return has_lasted
+        return cause
 
-    def _retire(self, left_behind: Claim | None) -> None:
-        self.request.client = None
-        self.session.retire(self.request, left_behind)
+    async def _cause_of_fence(self) -> str:
+        """Why the token no longer holds the lock, as far as the stream tells."""
+        session, request = self.session, self.request
+        if request.end.token < self.token:
+            await session.catch_up(self.client.runtime, now() + ANSWER_TIMEOUT)
+        if request.end.token >= self.token:
+            return str(request.end)
+        return session.lease.loss() or "it was force-released or has expired"
+
+    def _retire(self, leftover: Leftover | None) -> None:
+        if not self.session.lease.is_inherited:
+            self.session.retire(self.request, leftover)
         self._is_entered = False
 
-    def _claim(self) -> Claim:
-        return Claim(self.terms.names[0], self.request.owner, self.request.taken)
+
+def milliseconds(seconds: float) -> int:
+    return max(math.ceil(seconds * 1000), 1)

@@ -2,12 +2,14 @@
 
 from typing import NamedTuple
 
+from ..errors import Unavailable
 from . import arguments
 from .client import Client
-from .connection import pairs
-from .contender import Terms
+from .native import log
+from .resp import pairs
+from .terms import Terms
 
-ASK_EVERY = 0.25
+READ_INTERVAL = 0.25
 
 
 class Leader(NamedTuple):
@@ -42,14 +44,21 @@ class BaseObserver:
     def __init__(self, election: BaseElection) -> None:
         self._election, self._client = election, election._client
         self._leader: Leader | None = None
-        self._has_told = False
+        self._has_reported = False
 
     async def _advance(self) -> bool:
         """Waits until there is news of the leader. False once the client is closed."""
         while not self._client.is_closed:
-            leader = await self._election._leader()
-            if leader != self._leader or not self._has_told:
-                self._leader, self._has_told = leader, True
+            try:
+                leader = await self._election._leader()
+            except Unavailable as error:
+                # A cluster that has never answered is more likely a wrong address than an outage.
+                if not self._client.members.cluster_id:
+                    raise
+                log.warning("still observing election %r: %s", self._election._name, error)
+                continue
+            if leader != self._leader or not self._has_reported:
+                self._leader, self._has_reported = leader, True
                 return True
-            await self._client.runtime.sleep(ASK_EVERY)
+            await self._client.runtime.sleep(READ_INTERVAL)
         return False

@@ -12,16 +12,16 @@ from redis.exceptions import NoPermissionError
 
 from . import arguments
 from .client import Client
-from .connection import DENIALS, checked, is_error, pairs
+from .resp import DENIALS, checked, is_error, pairs
 
 OWN_NAMES = b"__watch__:"
 WATCHERS = "watchers"
-# How long a feed has had no watcher before it is dropped: as a rule, and when there is no room.
+# How long a feed has had no watcher before it is dropped: as a rule, and when there are too many.
 IDLE_MS_MAX = (3_600_000, 120_000)
 
 
 class Position(NamedTuple):
-    """A place in a feed. The numbers of a feed's entries are consecutive."""
+    """A position in a feed. The numbers of a feed's entries are consecutive."""
 
     ms: int
     number: int
@@ -98,18 +98,18 @@ class Feeds:
     async def check_in(self, feed: bytes) -> None:
         """Keeps a feed that watches have created from being dropped, if the user may."""
         read = ("XREADGROUP", "GROUP", WATCHERS, WATCHERS, "STREAMS", feed, 0)
-        if feed.startswith(OWN_NAMES) and is_error(await self._ask(*read), "NOGROUP"):
-            await self._ask("XGROUP", "CREATE", feed, WATCHERS, "$")
-            await self._ask(*read)
+        if feed.startswith(OWN_NAMES) and is_error(await self._send(*read), "NOGROUP"):
+            await self._send("XGROUP", "CREATE", feed, WATCHERS, "$")
+            await self._send(*read)
 
     async def _is_of_this_history(self, position: Position) -> bool:
         """A restored cluster uses numbers again, so the whole id must be found."""
         before = position._replace(number=max(position.number - 1, 0))
         # In this order, an entry that is trimmed between the two reads is found by one of them.
-        match await self._ask("XREAD", "COUNT", 1, "STREAMS", position.feed, before.id):
+        match await self._send("XREAD", "COUNT", 1, "STREAMS", position.feed, before.id):
             case [[_, [[entry_id, _]]]] if entry_id.decode() == position.id:
                 return True
-        info = await self._ask("XINFO", "STREAM", position.feed)
+        info = await self._send("XINFO", "STREAM", position.feed)
         if is_error(info) and not is_error(info, *DENIALS):
             return False
         return bool(pairs(checked(info))[b"max-deleted-entry-id"].decode() == position.id)
@@ -119,8 +119,8 @@ class Feeds:
         for idle_ms_max in IDLE_MS_MAX:
             for other in [feed.end.feed for feed in await self._all()]:
                 if other.startswith(OWN_NAMES) and await self._idle_ms(other) > idle_ms_max:
-                    await self._ask("FEED.DROP", other)
-            reply = await self._ask("FEED.CREATE", name, "PREFIX", self._prefix, "VALUES")
+                    await self._send("FEED.DROP", other)
+            reply = await self._send("FEED.CREATE", name, "PREFIX", self._prefix, "VALUES")
             if is_error(reply, "NOPERM"):
                 needs = "+@stream, ~__watch__:* and the right to read the prefix"
                 raise NoPermissionError(f"creating the feed of a watch needs {needs}: {reply.text}")
@@ -129,11 +129,11 @@ class Feeds:
         checked(reply)
 
     async def _idle_ms(self, feed: bytes) -> int:
-        reply = await self._ask("XINFO", "CONSUMERS", feed, WATCHERS)
+        reply = await self._send("XINFO", "CONSUMERS", feed, WATCHERS)
         return 0 if is_error(reply) else min((pairs(it)[b"idle"] for it in reply), default=0)
 
     async def _all(self) -> list[Feed]:
-        return [Feed.of(it) for it in checked(await self._ask("FEED.LIST"))]
+        return [Feed.of(it) for it in checked(await self._send("FEED.LIST"))]
 
-    async def _ask(self, *command: bytes | str | int) -> Any:
-        return (await self._client.cluster.call(self._client.runtime, command)).reply
+    async def _send(self, *command: bytes | str | int) -> Any:
+        return await self._client.cluster.send(self._client.runtime, [command])

@@ -15,6 +15,11 @@ class Elapsed(Exception):
     """Differs from any time-out that the application throws into a greenlet."""
 
 
+def hub() -> object:
+    """The scheduler of this thread's greenlets."""
+    return import_module("gevent" if native.patcher() == "gevent" else "eventlet.hubs").get_hub()
+
+
 def ready(descriptor: int, seconds: float, *, write: bool = False) -> bool:
     native.log_reports()
     with suppress(Elapsed):

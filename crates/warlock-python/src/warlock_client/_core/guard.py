@@ -5,10 +5,11 @@ from typing import Any, NoReturn
 
 from redis.exceptions import NoScriptError
 
-from ..errors import Unavailable
+from ..errors import LockLost, Unavailable
 from .codec import Call
-from .connection import Command, checked, is_error
 from .contender import Contender
+from .native import now
+from .resp import Command, checked, is_error
 
 
 class BaseGuarded:
@@ -26,36 +27,48 @@ class BaseGuarded:
     def watch(self, *_: Any) -> NoReturn:
         raise TypeError("WATCH cannot be guarded: lock the key's name too, or use a script")
 
-    async def _execute(self, call: Call) -> Any:
-        if call.name == "SCRIPT LOAD":  # It cannot be guarded, and changes no key.
-            client = self._contender.client
-            reply = await client.cluster.query(client.runtime, *call.words)
-        else:
-            reply = await self._send(self._guard(call), is_read=call.is_read)
-        return self._results([call], [reply], raise_on_error=True)[0]
+    def _is_read(self, call: Call) -> bool:
+        return call.arguments[0].lower() in self._contender.session.cluster.read_commands
 
-    async def _send(self, *commands: Command, is_read: bool) -> Any:
+    async def _execute(self, call: Call) -> Any:
+        if call.name == "SCRIPT LOAD":  # The command cannot be guarded, and changes no key.
+            client = self._contender.client
+            reply = await client.cluster.query(client.runtime, *call.arguments)
+        else:
+            reply = await self._send([self._guard(call)], is_read=self._is_read(call))
+            if is_error(reply, "FENCED"):
+                await self._check_fence()
+        if isinstance(result := self._codec.result(call, reply), Exception):
+            raise result
+        return result
+
+    async def _send(self, commands: list[Command], *, is_read: bool) -> Any:
         contender = self._contender
         session, runtime = contender.session, contender.client.runtime
         contender.check()
         try:
             if not is_read:
-                return await session.lanes.call(runtime, *commands)
-            await session.lanes.settle(runtime)
-            return (await session.cluster.call(runtime, *commands)).reply
-        except Unavailable:
+                return await session.call(runtime, *commands)
+            if session.calls.unknown:
+                await session.settle(runtime)
+            return await session.cluster.send(runtime, commands)
+        except (Unavailable, LockLost):
             contender.check()
             raise
 
     def _guard(self, call: Call) -> Command:
-        return ("LOCK.GUARD", self._contender.terms.names[0], self._contender.token, *call.words)
+        contender = self._contender
+        return (b"LOCK.GUARD", contender.terms.names[0], contender.token, *call.arguments)
+
+    async def _check_fence(self) -> None:
+        """Raises if the guard has replied FENCED. A command may reply so for another token."""
+        contender = self._contender
+        contender.check()
+        session = contender.session
+        await session.catch_up(contender.client.runtime, now() + session.cluster.timeout)
+        contender.check()
 
     def _results(self, calls: list[Call], replies: list[Any], raise_on_error: bool) -> list[Any]:
-        contender = self._contender
-        # A command can also be refused for another token, which is its own affair.
-        if replies and is_error(replies[0], f"FENCED token {contender.token} "):
-            contender.request.note_end(contender.token)
-            contender.check()
         results = [self._codec.result(*pair) for pair in zip(calls, replies, strict=True)]
         for result in results:
             if raise_on_error and isinstance(result, Exception):
@@ -85,12 +98,12 @@ class BasePipeline(BaseGuarded):
         return self
 
     def _collect(self, call: Call) -> None:
-        # A script that the cluster lacks would fail after the commands before it have run. So its
+        # A script that the cluster lacks would fail the commands around it, or follow them. So its
         # source is sent, which a registered script gives to `script_load` upon this error.
         if call.name in ("EVALSHA", "EVALSHA_RO"):
-            if (source := self._scripts.get(call.words[1])) is None:
+            if (source := self._scripts.get(call.arguments[1])) is None:
                 raise NoScriptError("a pipeline needs the source: use register_script or eval")
-            call.words[:2] = call.name.replace("SHA", "").encode(), source
+            call.arguments[:2] = call.name.replace("SHA", "").encode(), source
         self._calls.append(call)
 
     def _note_script(self, script: Any) -> str:
@@ -99,13 +112,36 @@ class BasePipeline(BaseGuarded):
         self._scripts[sha.encode()] = source
         return sha
 
-    async def _commit(self, raise_on_error: bool, release: bool) -> list[Any]:
-        if release and self._contender.terms.is_reentrant:
+    async def _execute_all(self, raise_on_error: bool, release: bool) -> list[Any]:
+        contender = self._contender
+        if release and contender.terms.is_reentrant:
             raise ValueError("a reentrant lock takes no release=True: an outer block may need it")
         calls, self._calls = self._calls, []
-        if release:
-            replies = await self._contender.release_after([*map(self._guard, calls)])
+        is_read = all(map(self._is_read, calls))
+        if release and not is_read:
+            status, *details = await contender.commit(operations(b"WRITE", calls))
+            if status == b"ABORTED":
+                raise details[1].exception()  # No command has a result.
+            return self._results(calls, details[-1], raise_on_error)
+        replies = []
+        if calls:
+            commands = [["MULTI"], *map(self._guard, calls), ["EXEC"]]
+            replies = checked(await self._send(commands, is_read=is_read))
+            if is_error(replies[0], "FENCED"):
+                await self._check_fence()
         else:
-            commands = ["MULTI"], *map(self._guard, calls), ["EXEC"]
-            replies = checked(await self._send(*commands, is_read=all(it.is_read for it in calls)))
+            contender.check()
+        if release:
+            try:
+                await contender.release(None, is_broken_off=False)
+            finally:
+                contender.abandon()
         return self._results(calls, replies, raise_on_error)
+
+
+def operations(kind: bytes, calls: list[Call]) -> list[bytes | int]:
+    """The calls as arguments of LOCK.COMMIT."""
+    arguments: list[bytes | int] = []
+    for call in calls:
+        arguments += (kind, len(call.arguments), *call.arguments)
+    return arguments

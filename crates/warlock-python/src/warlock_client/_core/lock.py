@@ -12,11 +12,11 @@ from types import CoroutineType, FrameType, GeneratorType
 from typing import Any, Generic, TypeVar
 
 from .client import Client
-from .connection import pairs
-from .contender import Contender, Terms
-from .ledger import Loss
-from .native import caller
-from .runtime import now
+from .contender import Contender
+from .lease import Loss
+from .native import caller, now
+from .resp import pairs
+from .terms import Terms
 
 
 class BaseHeldLock:
@@ -120,7 +120,7 @@ class BaseLock(Generic[Held]):
         # A task that a block has started, as by `gather`, may expect to enter again.
         outer = [it() for it in ENTERED.get()] if terms.is_reentrant else []
         own = {it._contender for it in [*holds, *outer] if it and it.remaining}
-        is_own_rival = terms.may_wait_for([it.terms for it in own])
+        is_own_rival = bool(own) and terms.may_wait_for([it.terms for it in own])
         contender = Contender(self._client, terms, is_own_rival=is_own_rival)
         try:
             await contender.acquire()

@@ -1,23 +1,18 @@
-"""Addresses, credentials files and TLS. No message quotes what may hold a password."""
+"""Addresses and logins. No message quotes what may hold a password."""
 
 import ipaddress
-import os
-import re
 import ssl
-import tempfile
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 from urllib.parse import unquote, unquote_to_bytes, urlsplit
 
 from . import arguments
+from .credentials import File, Source, read_credentials
+from .tls import authorities, tls_context
 
-File = str | os.PathLike[str]
-
-FILE_BYTES_MAX = 1024 * 1024
 PLAIN_SCHEMES = ("redis", "valkey", "tcp", "unix")
 TLS_SCHEMES = ("rediss", "valkeys", "tls")
 PEM_PARTS = ("ca", "certificate", "key")
@@ -39,7 +34,7 @@ class Node(NamedTuple):
         try:
             return ipaddress.ip_address(self.host).is_loopback
         except ValueError:
-            return self.host == "localhost"
+            return self.host.removesuffix(".") == "localhost"
 
 
 @dataclass(frozen=True)
@@ -65,20 +60,6 @@ class Login:
         )
 
 
-class Source:
-    """A file, which may be replaced at any time."""
-
-    def __init__(self, path: File) -> None:
-        self.text = read_file(path)
-        self.path = Path(os.fsdecode(path)).absolute()
-
-    def read(self) -> str:
-        # A pipe can be read only once.
-        if self.path.is_file():
-            self.text = read_file(self.path)
-        return self.text
-
-
 class Logins:
     """What an address says comes before what is `given`, and that before the credentials file."""
 
@@ -90,7 +71,15 @@ class Logins:
         self._fixed = given | in_addresses
         self._latest = (parts := self._read()), Login.of(self._nodes, parts)
 
-    def current(self) -> Login:
+    @property
+    def has_files(self) -> bool:
+        return bool(self._credentials or self._pems)
+
+    @property
+    def latest(self) -> Login:
+        return self._latest[1]
+
+    def reload(self) -> Login:
         """The login from what the files hold now, or else from their last usable version."""
         known, login = self._latest
         with suppress(OSError, ValueError):
@@ -158,38 +147,6 @@ def parse_address(text: str) -> tuple[Node, dict[str, Any]]:
     }
 
 
-def read_file(path: File) -> str:
-    with open(os.fspath(path), "rb") as file:
-        content = file.read(FILE_BYTES_MAX + 1)
-    if len(content) > FILE_BYTES_MAX:
-        raise ValueError(f"{path} has more than 1 MiB, which is too much for credentials")
-    return content.decode("utf-8-sig", "replace")
-
-
-def read_credentials(source: Source) -> dict[str, str]:
-    parts: dict[str, str] = {}
-    path, section = source.path, None
-    for number, line in enumerate(map(str.strip, source.read().split("\n")), 1):
-        if not line or line.startswith("#"):
-            continue
-        if setting := re.fullmatch(r"(user|password)\s*=\s*(.*)", line):
-            if not setting[2]:
-                raise ValueError(f"{path}, line {number}: the {setting[1]} has no value")
-            parts["username" if setting[1] == "user" else "password"] = setting[2]
-        elif heading := re.fullmatch(r"\[(ca|certificate|key)]", line):
-            parts[section := heading[1]] = ""
-        elif section and not line.startswith("["):
-            parts[section] += line + "\n"
-        else:
-            raise ValueError(
-                f"{path}, line {number}: expected user =, password =, [ca], [certificate] or [key]"
-            )
-    # An empty file is a secret that was not mounted, rather than a wish not to log in.
-    if not parts:
-        raise ValueError(f"{path}: there are no credentials in it")
-    return parts
-
-
 def redis_options(credentials: File, *, pool: ModuleType | None = None) -> dict[str, Any]:
     """The login in a credentials file, as arguments of redis-py: `Redis(host, port, **options)`.
 
@@ -206,33 +163,8 @@ def redis_options(credentials: File, *, pool: ModuleType | None = None) -> dict[
             "from `warlock-admin user add`, or pass ssl_certfile and ssl_keyfile"
         )
     if "ca" in options:
-        tls_context(options)  # redis-py would notice a damaged CA only when it connects.
-        ca = options.pop("ca").encode("ascii", "ignore").decode()
+        ca = "".join(map(ssl.DER_cert_to_PEM_cert, authorities(options.pop("ca"))))
         # By default, redis-py 5 does not check the name in a certificate.
         options |= {"ssl_ca_data": ca, "ssl_check_hostname": True}
         options |= {"connection_class": pool.SSLConnection} if pool else {"ssl": True}
     return options
-
-
-def tls_context(parts: dict[str, Any]) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    try:
-        if "ca" in parts:
-            # Bundles have comments in any language.
-            context.load_verify_locations(cadata=parts["ca"].encode("ascii", "ignore").decode())
-        else:
-            context.load_default_certs()
-    except (ssl.SSLError, ValueError) as error:
-        raise ValueError("the CA holds no certificate in PEM") from error
-    if "key" in parts and "certificate" not in parts:
-        raise ValueError("a key needs its certificate: give ssl_certfile too")
-    if "certificate" in parts:
-        # The module ssl reads a key only from a file. Only this user can read this one.
-        with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
-            print(parts["certificate"], parts.get("key", ""), sep="\n", file=file)
-            file.flush()
-            try:
-                context.load_cert_chain(file.name, password="")
-            except ssl.SSLError as error:
-                raise ValueError("give a client certificate and its key, in plain PEM") from error
-    return context

@@ -3,9 +3,11 @@
 from typing import Any
 
 from ..errors import Rejected
-from .connection import Connection, Target, pairs
+from .connection import Connection, Target
 from .login import Login, Node, parse_address
-from .runtime import now
+from .native import now
+from .resp import pairs
+from .runtime import Signal
 
 SUSPECTS_MAX = 64
 
@@ -14,6 +16,7 @@ class Members:
     def __init__(self, login: Login, discovers: bool) -> None:
         self.current = login.nodes[0]
         self.cluster_id: bytes | None = None
+        self.suspected = Signal()
         self._login, self._discovers = login, discovers
         self._failed_at: dict[Target, float] = {}
         self._view = 0
@@ -24,21 +27,24 @@ class Members:
         """The given nodes, and then the learned ones."""
         return list(dict.fromkeys([*self._login.nodes, *self._learned.values()]))
 
-    def after(self, node: Node) -> Node:
-        nodes = self.nodes
-        return nodes[(nodes.index(node) + 1) % len(nodes) if node in nodes else 0]
+    def leave(self, node: Node) -> None:
+        """Chooses the node after one that has failed, unless another caller has done so."""
+        if node == self.current:
+            nodes = self.nodes
+            self.current = nodes[(nodes.index(node) + 1) % len(nodes) if node in nodes else 0]
 
     def suspect(self, target: Target) -> None:
         """Makes an address the last choice among those of its name."""
         latest = sorted(self._failed_at.items(), key=lambda it: it[1])[1 - SUSPECTS_MAX :]
         self._failed_at = {**dict(latest), target: now()}
+        self.suspected.notify()
 
     def failed_at(self, target: Target) -> float:
         return self._failed_at.get(target, 0)
 
     def leads_to(self, connection: Connection, node: Node) -> bool:
         """Whether a connection is one to `node`, at an address that has not failed since."""
-        return connection.node == node and self.failed_at(connection.target) < connection.began
+        return connection.node == node and self.failed_at(connection.target) < connection.opened_at
 
     def admit(self, node: Node, hello: dict[bytes, Any]) -> None:
         """Checks that a node is of the cluster that answered first, and learns its voters."""

@@ -5,12 +5,14 @@ patches may come at any time, so nothing here remembers whether there are any. T
 take their sockets, mutexes and queues from the interpreter's C modules, which no patch reaches.
 """
 
+import _socket
 import _thread
 import asyncio
 import logging
 import select
 import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
@@ -20,10 +22,18 @@ from typing import Any
 # The class of the interpreter, which `threading.RLock` returns unless it is patched.
 Mutex: Callable[[], AbstractContextManager[object]] = vars(_thread)["RLock"]
 
+# macOS has only the second clock, which counts sleep there, unlike `time.monotonic`.
+CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+
 log = logging.getLogger("warlock_client")
 
 # The locks of the module logging belong to the greenlets, so those write these records.
 UNLOGGED: deque[tuple[int, str]] = deque(maxlen=100)
+
+
+def now() -> float:
+    """Seconds on a clock that ignores the date, and runs while the machine is suspended."""
+    return time.clock_gettime(CLOCK)
 
 
 def patcher() -> str | None:
@@ -46,6 +56,7 @@ def original(module: ModuleType, name: str) -> Any:
 
 # No patch is in progress during an import, as one may be later in another thread.
 POLL, POLLIN, POLLOUT = (original(select, it) for it in ("poll", "POLLIN", "POLLOUT"))
+new_lock: Callable[[], _thread.LockType] = original(_thread, "allocate_lock")
 
 
 def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
@@ -55,6 +66,33 @@ def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
     return bool(poller.poll(seconds * 1000))
 
 
+class Alarm:
+    """Lets any thread wake the one that waits for a socket."""
+
+    def __init__(self) -> None:
+        self._ends = _socket.socketpair()
+        for end in self._ends:
+            end.setblocking(False)
+
+    def __del__(self) -> None:
+        for end in getattr(self, "_ends", ()):
+            end.close()
+
+    def ring(self) -> None:
+        with suppress(OSError):
+            self._ends[0].send(b"!")
+
+    def wait(self, descriptor: int, seconds: float) -> bool:
+        """As `poll`, but a ring ends the wait early."""
+        poller, own = POLL(), self._ends[1]
+        poller.register(descriptor, POLLIN)
+        poller.register(own.fileno(), POLLIN)
+        ready = dict(poller.poll(seconds * 1000))
+        if own.fileno() in ready:
+            own.recv(4096)
+        return descriptor in ready
+
+
 def spawn(job: Callable[[], object]) -> None:
     # A `threading.Thread` that is older than a patch fails at its end.
     original(_thread, "start_new_thread")(job, ())
@@ -62,9 +100,8 @@ def spawn(job: Callable[[], object]) -> None:
 
 def caller() -> object:
     """The task, greenlet or thread that runs."""
-    with suppress(RuntimeError):
-        if task := asyncio.current_task():
-            return task
+    if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
+        return task
     greenlet = sys.modules["greenlet"].getcurrent() if "greenlet" in sys.modules else None
     return greenlet if greenlet and greenlet.parent else threading.current_thread()
 

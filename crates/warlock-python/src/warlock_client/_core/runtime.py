@@ -5,34 +5,22 @@ suspend, so `run` completes a coroutine in the caller's thread, without an event
 """
 
 import _queue
-import _socket
 import asyncio
-import ipaddress
-import math
-import socket
 import threading
-import time
 from abc import ABC, abstractmethod
-from collections import defaultdict
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from typing import Any, TypeVar, cast
 
 from . import greenlets, native
+from .native import now
 
 T = TypeVar("T")
 
 # Timers stand still while the machine is suspended, so a wait reads the clock this often.
-LOOK_EVERY = 0.25
-# Tasks of one event loop that use a connection, or a lane, at a time.
+CHECK_INTERVAL = 0.25
+# Tasks of one event loop that have a connection to themselves at a time.
 TURNS_MAX = 32
-# macOS has only the second one, which counts sleep there, unlike `time.monotonic`.
-CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-
-
-def now() -> float:
-    """Seconds on a clock that keeps running while the machine is suspended."""
-    return time.clock_gettime(CLOCK)
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -46,9 +34,9 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a blocking call has suspended")
 
 
-def look_up(host: str, port: int) -> Sequence[Any]:
-    resolver = _socket.getaddrinfo if native.patcher() else socket.getaddrinfo
-    return resolver(host, port, type=socket.SOCK_STREAM)
+def resolve(future: "asyncio.Future[None]") -> None:
+    if not future.done():
+        future.set_result(None)
 
 
 class Signal:
@@ -64,44 +52,27 @@ class Signal:
 
 class Runtime(ABC):
     @abstractmethod
-    def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
-        """Limits how many callers use a kind of resource at a time."""
+    def turn(self) -> AbstractAsyncContextManager[None]:
+        """Limits how many callers have a connection to themselves."""
+
+    @abstractmethod
+    def scheduler(self) -> object:
+        """What runs the caller. Callers with the same scheduler can share a connection."""
 
     @abstractmethod
     async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
         """As `native.poll`."""
 
     @abstractmethod
-    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+    async def wait(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         """Waits for one notification, unless the condition is met already."""
-
-    async def resolve(self, host: str, port: int) -> Sequence[Any]:
-        """As `socket.getaddrinfo`, for TCP. It needs no pool of threads, which may be full."""
-        with suppress(ValueError):
-            ipaddress.ip_address(host)
-            return look_up(host, port)
-        done = Signal()
-        results: list[Sequence[Any] | Exception] = []
-
-        def work() -> None:
-            try:
-                results.append(look_up(host, port))
-            except (OSError, ValueError) as error:
-                results.append(error)
-            done.notify()
-
-        native.spawn(work)
-        await self.until(done, lambda: results, math.inf)
-        if isinstance(results[0], Exception):
-            raise results[0]
-        return results[0]
 
     async def until(self, signal: Signal, is_met: Callable[[], object], deadline: float) -> bool:
         """Waits for a condition. False if the deadline has passed first."""
         while not is_met():
             if (left := deadline - now()) <= 0:
                 return False
-            await self.nap(signal, is_met, min(left, LOOK_EVERY))
+            await self.wait(signal, is_met, min(left, CHECK_INTERVAL))
         return True
 
     async def sleep(self, seconds: float) -> None:
@@ -109,16 +80,16 @@ class Runtime(ABC):
 
 
 class Blocking(Runtime):
-    def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
+    def turn(self) -> AbstractAsyncContextManager[None]:
         return nullcontext()  # The number of threads is the limit.
 
-    async def resolve(self, host: str, port: int) -> Sequence[Any]:
-        return look_up(host, port)
+    def scheduler(self) -> object:
+        return self
 
     async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
         return native.poll(descriptor, seconds, write=write)
 
-    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+    async def wait(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         # Unlike an event, this queue stays sound if Ctrl-C interrupts it.
         wakes: _queue.SimpleQueue[None] = _queue.SimpleQueue()
         signal.waiters.add(wake := lambda: wakes.put(None))
@@ -133,16 +104,16 @@ class Blocking(Runtime):
 class Yielding(Blocking):
     """For the application's threads, which a patch may turn into greenlets at any time."""
 
-    async def resolve(self, host: str, port: int) -> Sequence[Any]:
-        return await Runtime.resolve(self, host, port) if native.patcher() else look_up(host, port)
+    def scheduler(self) -> object:
+        return greenlets.hub() if native.patcher() else self
 
     async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
         wait = greenlets.ready if native.patcher() else native.poll
         return wait(descriptor, seconds, write=write)
 
-    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+    async def wait(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         if not native.patcher():
-            return await super().nap(signal, is_met, seconds)
+            return await super().wait(signal, is_met, seconds)
         with greenlets.bell() as (wake, wait):
             signal.waiters.add(wake)
             try:
@@ -156,11 +127,14 @@ class Asyncio(Runtime):
     def __init__(self) -> None:
         self._thread = threading.local()
 
-    def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
+    def turn(self) -> AbstractAsyncContextManager[None]:
         own, loop = self._thread, asyncio.get_running_loop()
         if getattr(own, "loop", None) is not loop:
-            own.loop, own.turns = loop, defaultdict(lambda: asyncio.Semaphore(TURNS_MAX))
-        return cast(asyncio.Semaphore, own.turns[resource])
+            own.loop, own.turns = loop, asyncio.Semaphore(TURNS_MAX)
+        return cast(asyncio.Semaphore, own.turns)
+
+    def scheduler(self) -> object:
+        return asyncio.get_running_loop()
 
     async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()
@@ -171,7 +145,7 @@ class Asyncio(Runtime):
             (loop.remove_writer if write else loop.remove_reader)(descriptor)
         return native.poll(descriptor, 0, write=write)
 
-    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+    async def wait(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()
 
         def wake() -> None:

@@ -7,10 +7,8 @@ from redis import RedisError
 
 from ..errors import CommitFailed, WarlockError
 from .codec import Call
-from .commands import ON_ALL_KEYS
-from .connection import is_error
 from .contender import Contender
-from .guard import BasePipeline
+from .guard import BasePipeline, operations
 
 
 class Collected:
@@ -45,11 +43,11 @@ class BaseSection(BasePipeline):
     def __init__(self, contender: Contender) -> None:
         super().__init__(contender)
         self._collected: list[Collected] = []
-        # The arguments of all writes, and the keys of the first `_resolved`.
-        self._words: set[bytes] = set()
-        self._keys: set[bytes] = set()
+        # The keys of the first `_resolved` writes. None stands for all keys.
+        self._written: set[bytes | None] = set()
         self._resolved = 0
-        self._writes_all = False
+        # Under a semaphore, the cluster refuses a write to a key of these reads.
+        self._reads: list[Call] = []
 
     @property
     def token(self) -> int:
@@ -59,8 +57,6 @@ class BaseSection(BasePipeline):
     def _write(self, call: Call) -> Collected:
         self._contender.check()
         self._collect(call)
-        self._words.update(call.words[1:])
-        self._writes_all |= call.words[0].lower() in ON_ALL_KEYS
         self._collected.append(Collected())
         return self._collected[-1]
 
@@ -70,41 +66,46 @@ class BaseSection(BasePipeline):
                 f"{call.name} would not see a write that this section has collected: "
                 "read before you write"
             )
-        if call.name == "EVALSHA_RO" and (source := self._scripts.get(call.words[1])):
-            call.words[:2] = b"EVAL_RO", source
+        if call.name == "EVALSHA_RO" and (source := self._scripts.get(call.arguments[1])):
+            call.arguments[:2] = b"EVAL_RO", source
+        if self._contender.terms.has_other_writers:
+            self._reads.append(call)
         return await self._execute(call)
 
     async def _misses_write(self, read: Call) -> bool:
-        if self._writes_all or read.words[0].lower() in ON_ALL_KEYS:
-            return True
-        if self._words.isdisjoint(read.words[1:]):
-            return False
-        count = len(self._calls)
-        for write in self._calls[self._resolved : count]:
-            self._keys.update(await self._keys_of(write))
+        client, count = self._contender.client, len(self._calls)
+        calls = [*self._calls[self._resolved : count], read]
+        self._contender.check()
+        replies = await client.cluster.query_all(
+            client.runtime, [("LOCK.GETKEYS", *it.arguments) for it in calls]
+        )
+        *written, keys = ({None} if it is None else {*it} for it in replies)
+        self._written.update(*written)
         self._resolved = count
-        return not self._keys.isdisjoint(await self._keys_of(read))
-
-    async def _keys_of(self, call: Call) -> list[bytes]:
-        """All its arguments if the cluster does not tell."""
-        client = self._contender.client
-        reply, _, _ = await client.cluster.call(client.runtime, ("COMMAND", "GETKEYS", *call.words))
-        if is_error(reply, "ERR The command has no key"):
-            return []
-        return call.words[1:] if is_error(reply) else list(reply)
+        return None in self._written or None in keys or not self._written.isdisjoint(keys)
 
     async def _finish(self) -> None:
         if not (calls := self._calls):
             return
+        self._calls = []
         try:
-            results = await self._commit(raise_on_error=False, release=True)
+            status, *details = await self._contender.commit(
+                operations(b"WRITE", calls) + operations(b"READ", self._reads)
+            )
         except WarlockError:
             raise
         except RedisError as error:
-            raise CommitFailed(f"nothing was written: {error}", executed=False) from error
-        for collected, result in zip(self._collected, results, strict=True):
-            collected._results.append(result)
-        for number, (call, result) in enumerate(zip(calls, results, strict=True), 1):
-            if isinstance(result, Exception):
-                message = f"write {number}, {call.name}, has failed, and the others stay: {result}"
-                raise CommitFailed(message, executed=True) from result
+            raise CommitFailed(f"nothing was written: {error}") from error
+        if status != b"ABORTED":
+            for collected, call, reply in zip(self._collected, calls, details[-1], strict=True):
+                collected._results.append(self._codec.result(call, reply))
+        if status == b"COMMITTED":
+            return
+        number, executed = details[0], status == b"PARTIAL"
+        cause = (details[1][number - 1] if executed else details[1]).exception()
+        if not number:
+            raise CommitFailed(f"nothing was written: {cause}") from cause
+        self._collected[number - 1]._results[:] = [cause]
+        outcome = "the others stay" if executed else "nothing was written"
+        message = f"write {number}, {calls[number - 1].name}, has failed, and {outcome}: {cause}"
+        raise CommitFailed(message, executed, number) from cause

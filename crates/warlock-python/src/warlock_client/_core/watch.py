@@ -7,9 +7,9 @@ from typing import Any, Literal
 
 from . import arguments
 from .client import Client
-from .connection import DENIALS, Command, checked, is_error, pairs
 from .feeds import Feed, Feeds, Position
-from .runtime import now
+from .native import now
+from .resp import DENIALS, Command, checked, is_error, pairs
 
 # Neither a node that hangs nor a feed that was dropped tells anything, so reads are short.
 BLOCK_MAX = 1.0
@@ -26,6 +26,10 @@ KINDS: dict[str, Kind] = {
     "expired": "expired",
     "evicted": "evicted",
 }
+# These events leave a string, which may be too long for a feed.
+STRING_EVENTS = ("set", "append", "setrange", "setbit", "pfadd")
+# These events leave a value of any type.
+COPY_EVENTS = ("rename_to", "move_to", "copy_to", "restore")
 
 
 @dataclass(frozen=True)
@@ -35,8 +39,8 @@ class Change:
     key: bytes | str
     kind: Kind
     event: str  # Its name in keyspace notifications, such as "set".
-    value: bytes | str | None  # Of a string of up to 64 KiB, if the feed has values.
-    slot: int  # Its place in the log. A transaction or a script has one slot.
+    value: bytes | str | None  # Of a string. Without `values=True`, it may be missing.
+    slot: int  # The position in the log. A transaction or a script has one slot.
 
     @property
     def is_removal(self) -> bool:
@@ -47,7 +51,7 @@ class Change:
 class Reset:
     """Any key may have changed. Discard what you know, and call `state`."""
 
-    reason: Literal["flushed", "position-gone"]
+    reason: Literal["flushed", "position-gone", "value-gone"]
 
 
 class BaseWatcher:
@@ -55,7 +59,7 @@ class BaseWatcher:
         self, client: Client, prefix: arguments.Text, after: arguments.Text | None, values: bool
     ) -> None:
         self._client, self._prefix = client, arguments.text("prefix", prefix)
-        self._feeds = Feeds(client, self._prefix, values)
+        self._feeds, self._needs_values = Feeds(client, self._prefix, values), values
         self._after = None if after is None else Position.parse(after)
         self._position: Position | None = None
         # The fields of the entries behind the position. None stands for a gap.
@@ -64,7 +68,7 @@ class BaseWatcher:
 
     @property
     def position(self) -> str:
-        """The place behind the last event or state. Pass it as `after` to go on from there."""
+        """The position behind the last event or state. Pass it as `after` to go on from there."""
         if self._position is None:
             raise RuntimeError("the watch has not started: await it first")
         return str(self._position)
@@ -89,10 +93,10 @@ class BaseWatcher:
         deadline = now() + arguments.limit("timeout", timeout)
         try:
             await self._start()
-            while not (event := self._take()):
+            while not (event := await self._take()):
                 await self._read(min(deadline - now(), BLOCK_MAX))
                 if now() >= deadline:
-                    return self._take()
+                    return await self._take()
         except RuntimeError:
             if self._client.is_closed and timeout is None:
                 return None
@@ -103,8 +107,7 @@ class BaseWatcher:
         client, wanted = self._client, (await self._start()).feed
         step = [("MULTI",), ("KEY.PREFIX", self._prefix, "WITHVALUES"), ("FEED.LIST",), ("EXEC",)]
         while True:
-            answer = await client.cluster.call(client.runtime, *step)
-            keys, listed = map(checked, checked(answer.reply))
+            keys, listed = map(checked, checked(await client.cluster.send(client.runtime, step)))
             feeds = {feed.end.feed: feed for feed in map(Feed.of, listed)}
             if wanted in feeds and self._feeds.suits(feeds[wanted]):
                 break
@@ -116,23 +119,36 @@ class BaseWatcher:
             self._text(key): self._text(it) for key, it in pairs(keys).items() if key not in feeds
         }
 
-    def _text(self, word: bytes | None) -> Any:
+    def _text(self, data: bytes | None) -> Any:
         """One binary value that somebody has written must not stop the watch."""
-        if word is None or not self._client.codec.encoder.decode_responses:
-            return word
-        return word.decode(errors="surrogateescape")
+        if data is None or not self._client.codec.encoder.decode_responses:
+            return data
+        return data.decode(errors="surrogateescape")
 
-    def _take(self) -> Change | Reset | None:
+    async def _take(self) -> Change | Reset | None:
         while self._unread:
-            self._position, fields = self._unread.popleft()
-            if fields is None:
-                return Reset("position-gone")
-            if (event := fields[b"event"].decode()) == "reset":
-                return Reset("flushed")
-            if fields[b"key"].startswith(self._prefix):
-                key, value = self._text(fields[b"key"]), self._text(fields.get(b"value"))
-                return Change(key, KINDS.get(event, "written"), event, value, int(fields[b"slot"]))
+            position, fields = self._unread[0]
+            # The entry stays unread if this raises.
+            event = Reset("position-gone") if fields is None else await self._event(fields)
+            self._position = position
+            self._unread.popleft()
+            if event:
+                return event
         return None
+
+    async def _event(self, fields: dict[bytes, bytes]) -> Change | Reset | None:
+        if (event := fields[b"event"].decode()) == "reset":
+            return Reset("flushed")
+        if not (key := fields[b"key"]).startswith(self._prefix):
+            return None
+        value = fields.get(b"value")
+        if value is None and self._needs_values and event in STRING_EVENTS + COPY_EVENTS:
+            # A feed omits a long string. MGET gives nil for a key of another type.
+            [value] = await self._client.cluster.query(self._client.runtime, "MGET", key)
+            if value is None and event in STRING_EVENTS:
+                return Reset("value-gone")
+        kind = KINDS.get(event, "written")
+        return Change(self._text(key), kind, event, self._text(value), int(fields[b"slot"]))
 
     async def _read(self, seconds: float) -> None:
         client, after = self._client, await self._start()
@@ -141,7 +157,7 @@ class BaseWatcher:
             self._checked_in = now()
         block = ("BLOCK", math.ceil(seconds * 1000)) if seconds > 0 else ()
         read: Command = ("XREAD", "COUNT", COUNT_MAX, *block, "STREAMS", after.feed, after.id)
-        reply, _, _ = await client.cluster.call(client.runtime, read, blocks=max(seconds, 0))
+        reply = await client.cluster.send(client.runtime, [read], blocks=max(seconds, 0))
         if is_error(reply, *DENIALS):
             raise reply.exception()
         found = reply[0][1] if isinstance(reply, list) else []
