@@ -42,6 +42,10 @@ static char *redirect(const char *vdso) {
     const Elf64_Ehdr *header = (const Elf64_Ehdr *)vdso;
     size_t size = header->e_shoff + header->e_shnum * sizeof(Elf64_Shdr);
     char *copy = memcpy(malloc(size), vdso, size);
+    // rustix checks that each symbol is inside the segment. The heap lies below all libraries.
+    Elf64_Phdr *segment = (Elf64_Phdr *)(copy + header->e_phoff);
+    while (segment->p_type != PT_LOAD) segment++;
+    segment->p_memsz = INTPTR_MAX / 2;
     Elf64_Shdr *sections = (Elf64_Shdr *)(copy + header->e_shoff), *table = sections;
     while (table->sh_type != SHT_DYNSYM) table++;
     Elf64_Sym *symbols = (Elf64_Sym *)(copy + table->sh_offset);

@@ -111,7 +111,8 @@ def test_a_wait_without_a_limit_outlasts_an_outage_and_its_session(solo: Stage) 
         relays[actor].is_down = False
         [waiter] = eventually(lambda: solo.cluster.waiters(actor.name))
 
-        solo.cluster.call("SESSION.CLOSE", waiter["session"])
+        login = ["--timeout", PATIENCE, "--credentials", actor.settings["credentials"]]
+        solo.cluster.admin(*login, "exec", "SESSION.CLOSE", waiter["session"])
         solo.cluster.await_waiters(actor.name, 1)
         solo.release_rival(actor)
         assert actor.token() and actor.counts("1")
