@@ -126,6 +126,9 @@ func TestReadersAndPermitsAdmitSeveralHolders(t *testing.T) {
 	}
 	expect(t, second(client.TryLock(background, name+"read")), ErrBusy)
 	expect(t, second(client.TryLock(background, name, Permits(2))), ErrBusy)
+	for _, limit := range []time.Duration{limitMax, forever - 1} {
+		expect(t, must(client.Lock(background, name+"long", Wait(limit), MaxHold(limit))).Release(), nil)
+	}
 	for _, options := range [][]LockOption{
 		{Permits(0)}, {Permits(2), Shared()}, {MaxHold(0)}, {Also("")}, {Candidate("a b")},
 	} {

@@ -105,12 +105,13 @@ func (c *connection) enqueue(r *request, commands []command) (mustWrite bool, er
 	return mustWrite, nil
 }
 
-// flush writes until the output is empty. A caller leaves a write that may block to a goroutine.
+// flush writes until the output is empty. A caller makes one write that cannot block, and leaves
+// any other to a goroutine.
 func (c *connection) flush(isCaller bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	for len(c.output) > 0 && c.err == nil {
-		if isCaller && c.queued-c.answered > inlineBytesMax {
+	for isFirst := true; len(c.output) > 0 && c.err == nil; isFirst = false {
+		if isCaller && (!isFirst || c.queued-c.answered > inlineBytesMax) {
 			go c.flush(false)
 			return
 		}

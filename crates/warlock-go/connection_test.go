@@ -45,6 +45,34 @@ func TestRequestsDuringAWriteShareTheNextOne(t *testing.T) {
 	}
 }
 
+// serve returns the address of a server that gives one reply to every command.
+func serve(t *testing.T, reply string) string {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for socket, err := listener.Accept(); err == nil; socket, err = listener.Accept() {
+			for input := bufio.NewReader(socket); second(readReply(input, 0)) == nil; {
+				socket.Write([]byte(reply))
+			}
+			socket.Close()
+		}
+	}()
+	return listener.Addr().String()
+}
+
+func TestAServerThatCannotBeUsedIsNamed(t *testing.T) {
+	for reply, advice := range map[string]string{
+		"*2\r\n+cluster_id\r\n+a\r\n":                           "needs Warlock 0.7.0",
+		"*4\r\n+cluster_id\r\n+a\r\n+feature_version\r\n:6\r\n": "needs Warlock 0.7.0",
+		"-ERR Syntax error\r\n":                                 "is not a node of Warlock",
+		"HTTP/1.1 400 Bad Request\r\n":                          "use the client port",
+	} {
+		_, err := Connect(background, []string{serve(t, reply)}, WithTimeout(testTimeout))
+		expect(t, err, ErrRejected)
+		equal(t, strings.Contains(err.Error(), advice), true)
+	}
+}
+
 func TestAWriteThatBlocksHoldsUpNoCancelledCaller(t *testing.T) {
 	c, _ := pipe(t)
 	ctx, cancel := context.WithCancel(background)
