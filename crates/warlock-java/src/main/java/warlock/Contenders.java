@@ -62,7 +62,7 @@ final class Contenders {
         snapshot.field("requests").list().forEach(it -> listed.put(it.at(0).raw(), it));
         synchronized (session.mutex) {
             listed.forEach((owner, it) -> onGrant(owner, it.at(1).integer(), it.at(2).integer()));
-            for (Contender contender : byOwner.values()) {
+            for (Contender contender : List.copyOf(byOwner.values())) {
                 Reply request = listed.getOrDefault(contender.owner, Reply.NIL);
                 if (request.at(1).integer() == 0) {
                     contender.endThrough(snapshot.field("last-token").integer());
@@ -70,6 +70,7 @@ final class Contenders {
                 if (request.isNil()) {
                     contender.onWithdrawal();
                 }
+                retireIfEnded(contender);
             }
         }
     }
@@ -92,9 +93,7 @@ final class Contenders {
                 contender.onWithdrawal();
             } else if (contender != null && event.equals("ended")) {
                 contender.onEnd(token, describeEnd(push), push.at(6).raw().equals("released"));
-                if (contender.token() != 0) {
-                    retire(contender);
-                }
+                retireIfEnded(contender);
             }
         }
     }
@@ -122,6 +121,13 @@ final class Contenders {
             if (contender.isAbandoned) {
                 releaser.wake();
             }
+        }
+    }
+
+    /** The application need not close a lock that it has lost. */
+    private void retireIfEnded(Contender contender) {
+        if (contender.token() != 0 && contender.grant() != contender.token()) {
+            retire(contender);
         }
     }
 
