@@ -93,7 +93,7 @@ def test_a_section_that_fails_at_any_write_leaves_nothing(solo: Stage, backend: 
         assert call("EVAL", STATE, 0, actor.name) == [["8", None, "2", None], ["b"], 1]
 
     solo.cluster = solo.stack.enter_context(Cluster(1, {"backend.kind": backend}))
-    clients = LIBRARIES if backend == "memory" or IS_FULL else ["rust"]
+    clients = LIBRARIES if backend == "memory" or IS_FULL else LIBRARIES[:1]
     at_once(one, solo.cast(clients=clients, **STEADY))
 
 

@@ -63,7 +63,7 @@ def test_feature_version_6(
     # A hold and a wait outlast the rise of the version, and the libraries work after it.
     queue(first)
     nodes.admin("upgrade finish")
-    library = start("rust")
+    library = start(LIBRARIES[0])
     second.do("release")
     first.token()
     queue(library)
