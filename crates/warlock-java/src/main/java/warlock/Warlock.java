@@ -176,7 +176,7 @@ public final class Warlock implements AutoCloseable {
 
         private Builder(String... addresses) {
             for (String address : addresses) {
-                // It is not quoted, because a URL may hold a password.
+                // The address is not quoted, because a URL may hold a password.
                 nodes.add(Node.parse(address).orElseThrow(() -> new IllegalArgumentException(
                         "an address is HOST:PORT, with an IPv6 host in brackets")));
             }
