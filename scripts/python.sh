@@ -17,7 +17,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib/npm.bash
 source scripts/lib/npm.bash
 
-readonly PACKAGE=crates/warlock-python OLDEST_REDIS=5.0.0 LAST_RELEASE=ac8e5d62
+readonly PACKAGE=crates/warlock-python OLDEST_REDIS=5.0.0
 # Drivers of foreign libraries and of ptrace. They have no type hints.
 readonly UNTYPED=(':!tests/clients' ':!tests/libraries' ':!tests/src/machine/hold_thread.py')
 
@@ -94,24 +94,6 @@ run_tests() { # the tests to repeat with the oldest redis-py, options of pytest.
     PYTHONPATH=$scratch/oldest pytest -k "$1"
 }
 
-# The libraries for Python, Go, Java and Node run the contract suite of their own release.
-test_last_release() {
-    local folder=${CARGO_TARGET_DIR:-target}/libraries-$LAST_RELEASE pytest
-    pytest=$(realpath "$tools/bin/pytest")
-    build_warlockd
-    mkdir --parents "$folder"
-    git archive $LAST_RELEASE crates/warlock-{go,java,python,web} scripts tests/harness |
-        tar --extract --directory "$folder"
-    cd "$folder"
-    unset CARGO_TARGET_DIR
-    build_web_package
-    scripts/go-java.sh --build
-    # The Rust actor and warlock-admin beside WARLOCKD are not of that release.
-    sed --in-place '/"rust": \[/d; s/, "admin"]$/]/' $PACKAGE/tests/actors.py
-    PYTHONPATH=$PWD/$PACKAGE/src timeout --foreground 1800 "$pytest" --quiet \
-        --basetemp="$scratch/tests" $PACKAGE/tests/test_contract.py -k "not shortest_hold"
-}
-
 case "${1:-}:$#" in
     :0) tools; lint ;;
     --install:1) tools; wheel ;;
@@ -119,7 +101,7 @@ case "${1:-}:$#" in
         tools
         run_tests "redis_py or awaited or without_channels or test_releases" "${@:2}"
         ;;
-    --last-release:1) tools; test_last_release ;;
+    --last-release:1) tools; scripts/stages/old-libraries "$tools/bin/pytest" ;;
     --record:2) tools; record "$2" ;;
     --full:1) tools; FULL=1 run_tests test_ ;;
     *)
