@@ -20,7 +20,7 @@ return redis.call('del', KEYS[1])`;
  */
 async function onWarlock(address) {
   const { connect } = await import('../../crates/warlock-web/dist/index.js');
-  const warlock = await connect(`http://${address}`);
+  const warlock = await connect(`redis://${address}`);
   return () =>
     warlock.section('lock', async (section) => {
       section.write('SET', 'counter', Number(await section.read('GET', 'counter')) + 1);

@@ -31,7 +31,7 @@ struct Library {
 
 const LIBRARIES: [Library; 5] = [
     Library { name: "Python", driver: python, address: |it| it.client, rival: Some("redis-py") },
-    Library { name: "Node", driver: node, address: Node::gateway, rival: Some("redlock") },
+    Library { name: "Node", driver: node, address: |it| it.client, rival: Some("redlock") },
     Library { name: "Rust", driver: rust, address: |it| it.client, rival: None },
     Library { name: "Go", driver: go, address: |it| it.client, rival: None },
     Library { name: "Java", driver: java, address: |it| it.client, rival: None },

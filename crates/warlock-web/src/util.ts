@@ -26,13 +26,24 @@ export function inBackground(action: () => void, ms: number): Timer {
 /** Resolves after `ms`, or as soon as `signal` aborts. */
 export function pause(ms: number, signal?: Signal, isBackground = false): Promise<void> {
   return new Promise((resolve) => {
+    const delay = Math.min(Math.max(ms, 0), 2 ** 31 - 1);
     const finish = () => {
       clearTimeout(timer);
       undo();
       resolve();
     };
-    const timer = (isBackground ? inBackground : setTimeout)(finish, signal?.aborted ? 0 : ms);
+    const timer = (isBackground ? inBackground : setTimeout)(finish, signal?.aborted ? 0 : delay);
     const undo = onAbort(signal?.aborted ? [] : [signal], finish);
+  });
+}
+
+/** The result of `promise`, or undefined after `ms` or once `signal` has aborted. */
+export function within<T>(ms: number, promise: Promise<T>, signal?: Signal): Promise<T | void> {
+  const over = new Ending();
+  const undo = onAbort([signal], () => over.abort());
+  return Promise.race([promise, pause(ms, over)]).finally(() => {
+    undo();
+    over.abort();
   });
 }
 
@@ -54,6 +65,17 @@ export function onAbort(signals: (Signal | undefined)[], abort: () => void): () 
   if (signals.some((signal) => signal?.aborted)) abort();
   for (const signal of signals) if (signal) listenersOf(signal).add(abort);
   return () => signals.forEach((signal) => signal && listenersOf(signal).delete(abort));
+}
+
+/** No timer has run yet when work that has blocked the event loop looks at a signal. */
+export function keepCurrent(signal: AbortSignal, lasts: () => boolean): void {
+  const throwIfAborted = () => {
+    if (!lasts()) throw signal.reason;
+  };
+  Object.defineProperties(signal, {
+    aborted: { get: () => !lasts() },
+    throwIfAborted: { value: throwIfAborted },
+  });
 }
 
 /** Refuses options that would be ignored, such as those of another client. */

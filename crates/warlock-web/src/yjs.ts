@@ -1,7 +1,7 @@
 /** Optional conveniences for the unchanged `WebsocketProvider` of y-websocket. */
 
 import { WarlockError } from './client/error.js';
-import { webSocketClass } from './client/socket.js';
+import { webSocketClass } from './client/http/socket.js';
 import type { Warlock } from './client/warlock.js';
 import { isText, onAbort } from './util.js';
 

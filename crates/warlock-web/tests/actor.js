@@ -1,40 +1,104 @@
-// The actor of this client: see crates/warlock-python/tests/actors.py.
+// The actor of this client, for both transports: see crates/warlock-python/tests/actors.py.
 
-import { execSync } from 'node:child_process';
+import { execFileSync, execSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
+import { mock } from 'node:test';
+import { Standby } from '../dist/client/standby.js';
 import { connect, WarlockError } from '../dist/index.js';
 
-const { addresses, name, credentials, discover, ...seconds } = JSON.parse(process.argv[2]);
-const options = { ttl: 1000 * seconds.ttl, maxHold: 1000 * (seconds.max_hold ?? Infinity) };
-const open = () => connect(addresses, { credentials, discover, timeout: 1000 * seconds.timeout });
-let warlock = await open();
+/** @typedef {import('../dist/index.js').Section} Section */
+
+const settings = JSON.parse(process.argv[2]);
+const { addresses, name } = settings;
+const options = {
+  ttl: 1000 * settings.ttl,
+  maxHold: 1000 * (settings.max_hold ?? Infinity),
+  shared: settings.shared,
+  permits: settings.permits ?? undefined,
+};
+
+/** @param {string} credentials */
+function open(credentials) {
+  const [discover, timeout] = [settings.discover ?? undefined, 1000 * settings.timeout];
+  return connect(addresses, { credentials, discover, timeout });
+}
+
+// The threads of libuv's pool start with its first job and never end, so tests must not count them.
+await readFile(import.meta.filename);
+
+let warlock = await open(settings.credentials).catch((error) => {
+  console.log(String(error));
+  process.exit(1);
+});
 
 /** @type {import('../dist/index.js').Lock} */
 let lock;
 /** @type {Promise<typeof lock>} */
 let waiter;
 
-/** @type {Record<string, () => Promise<unknown>>} */
+/** @type {Record<string, (argument: string) => Promise<unknown>>} */
 const actions = {
-  request: async () => void (waiter = warlock.lock(name, options)).catch(() => undefined),
+  async request(seconds) {
+    waiter = warlock.lock(name, { ...options, wait: seconds ? 1000 * Number(seconds) : Infinity });
+    waiter.catch(() => undefined);
+  },
   token: async () => (lock = await waiter).token,
+  held: async () => !lock.signal.aborted,
+  async why() {
+    if (!lock.signal.aborted) await once(lock.signal, 'abort');
+    return lock.signal.reason.message;
+  },
   count: () => lock.guard('INCR', name),
+  async burst(count) {
+    const calls = Array.from({ length: Number(count) }, () => lock.guard('INCR', name));
+    return (await Promise.allSettled(calls)).filter((it) => it.status === 'fulfilled').length;
+  },
   read: () => lock.guard('GET', name),
   add() {
-    const work = async (/** @type {import('../dist/index.js').Section} */ section) => {
+    const work = async (/** @type {Section} */ section) => {
       const count = Number(await section.read('GET', name)) + 1;
       section.write('INCR', name);
       return count;
     };
     return warlock.section(name, work, options);
   },
+  section(steps) {
+    const work = async (/** @type {Section} */ section) => {
+      for (const [method, ...args] of steps.split(';').map((it) => it.split(' '))) {
+        await section[method](...args.map((it) => (it[0] === '#' ? Number(it.slice(1)) : it)));
+      }
+    };
+    return warlock.section(name, work, options);
+  },
   misuse: () => lock.guard('LOCK.CHECK', name, 1),
-  held: async () => !lock.signal.aborted,
   release: () => lock.release(),
+  async login(path) {
+    const other = await open(path);
+    await other.withLock(name, () => undefined, options).finally(() => other.close());
+  },
+  drop: async () => void (warlock = await warlock.close().then(() => open(settings.credentials))),
   close: () => warlock.close(),
   idle: async () => undefined,
-  drop: async () => void (warlock = await warlock.close().then(open)),
   block: async () => void execSync('echo ok; read line', { stdio: 'inherit' }),
+  async hog() {
+    // Opening a pipe without a writer occupies a thread of libuv's pool.
+    const pipe = `${settings.credentials}.${process.pid}.pipe`;
+    execFileSync('mkfifo', [pipe]);
+    for (let threads = 0; threads < 4; threads += 1) void readFile(pipe);
+  },
+  async crash() {
+    // The task that renews a session calls this method before each renewal.
+    const crashed = new Promise((resolve) => {
+      const fail = () => {
+        resolve(undefined);
+        throw new Error('an unforeseen error');
+      };
+      mock.method(Standby.prototype, 'cover', fail, { times: 1 });
+    });
+    await crashed;
+  },
   async fail() {
     const work = (/** @type {typeof lock} */ it) => Promise.reject((lock = it));
     await warlock.withLock(name, work, options).catch(() => undefined);
@@ -43,15 +107,20 @@ const actions = {
 
 /** @param {unknown} error */
 function describe(error) {
+  if (error instanceof TypeError || error instanceof RangeError) return `invalid ${error.message}`;
   if (!(error instanceof WarlockError)) throw error;
-  if (error.code === 'NOPERM') return 'denied';
-  if (error.outcome === 'unknown') return 'unknown';
-  const isFenced = error.code === 'FENCED' && !lock.isHeld;
-  const isLost = isFenced || ['lost', 'closed', 'NOSESSION'].includes(error.code);
-  return isLost ? 'lost' : `${error.code} ${error.detail}`;
+  const { code, detail, outcome, failedWrite } = error;
+  if (failedWrite !== undefined && outcome === 'not-executed') return `aborted ${failedWrite}`;
+  if (['NOPERM', 'NOAUTH', 'WRONGPASS'].includes(code)) return 'denied';
+  if (outcome === 'unknown') return 'unknown';
+  if (code === 'lock-held') return 'busy';
+  if (['unreachable', 'CLUSTERDOWN', 'LOADING', 'UNKNOWN'].includes(code)) return 'unavailable';
+  const isLost = (code === 'FENCED' && !lock.isHeld) || ['lost', 'closed'].includes(code);
+  return isLost ? 'lost' : `${code} ${detail}`;
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  console.log(String((await actions[line]().catch(describe)) ?? 'ok'));
+  const [action, ...rest] = line.split(' ');
+  console.log(String((await actions[action](rest.join(' ')).catch(describe)) ?? 'ok'));
 }
 await warlock.close();

@@ -28,9 +28,9 @@ function examples(heading, name = 'web.md') {
   const page = readFileSync(join(PACKAGE, '../../docs/using', name), 'utf8');
   const text = heading ? page.split(/^## /m).find((it) => it.startsWith(`${heading}\n`)) : page;
   assert.ok(text, `the page has no section ${heading}`);
-  const port = (_, node) => `${cluster.base + 299 + Number(node)}`;
+  const port = (_, kind, node) => `${cluster.base - 1 + 100 * Number(kind) + Number(node)}`;
   return [...text.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, it]) =>
-    it.replace(/730(\d)/g, port),
+    it.replace(/\b7([03])0(\d)\b/g, port),
   );
 }
 

@@ -1,22 +1,45 @@
-// The client in Node: keys, locks, sessions and feeds, through failures.
+// The client in Node: keys, locks, sessions and feeds, through failures. These tests use the
+// gateways, and resp.test.js runs them again on the client ports.
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { IDLE_MS } from '../dist/client/session.js';
+import { build } from 'vite';
+import { IDLE_MS } from '../dist/client/sessions.js';
 import { connect, WarlockError } from '../dist/index.js';
 import { Cluster, eventually, killMaster, PATIENCE_MS, range } from './harness.js';
 import { Relay, size, urlsOf, whole } from './harness.js';
 
 const FENCED = { code: 'FENCED', outcome: 'not-executed' };
 
+const IS_RESP = new URL(import.meta.url).searchParams.has('resp');
+const PACKAGE = import.meta.resolve('../dist/index.js');
+
 let cluster;
 const clients = [];
 
-async function client(urls = urlsOf(cluster), options = {}) {
+const urlOf = (node) =>
+  IS_RESP ? `redis://127.0.0.1:${cluster.base - 1 + node}` : cluster.gateway(node);
+
+async function client(urls = [1, 2, 3].map(urlOf), options = {}) {
   clients.push(await connect(urls, { timeout: PATIENCE_MS, ...options }));
   return clients.at(-1);
+}
+
+async function relayTo(node) {
+  const relay = await Relay.start(urlOf(node));
+  if (IS_RESP) relay.url = relay.url.replace('http', 'redis');
+  return relay;
+}
+
+/** Runs Node, which must end by itself long before an idle session does. Returns its output. */
+function runNode(...args) {
+  return promisify(execFile)(process.execPath, args, { timeout: IDLE_MS / 2 });
 }
 
 before(async () => (cluster = await Cluster.start('--restart')));
@@ -42,7 +65,8 @@ test('keys hold text, bytes and large integers unchanged', async () => {
     ['HSET', 'h', 'base64', 'x'],
     ['HGETALL', 'h'],
   ];
-  assert.deepEqual(await warlock.transaction(steps), [1, new Map([['base64', 'x']])]);
+  const hash = IS_RESP ? { base64: 'x' } : new Map([['base64', 'x']]);
+  assert.deepEqual(await warlock.transaction(steps), [1, hash]);
   const failing = warlock.transaction([
     ['INCR', 'h'],
     ['HSET', 'h', 'base64', 'y'],
@@ -50,12 +74,25 @@ test('keys hold text, bytes and large integers unchanged', async () => {
   await assert.rejects(failing, { code: 'WRONGTYPE', outcome: 'executed' });
   assert.equal(await warlock.read('HGET', 'h', 'base64'), 'y');
   const script = warlock.read('EVAL', "return redis.call('GET', 'h')", 0);
-  await assert.rejects(script, { code: 'WRONGTYPE', outcome: 'executed' });
+  await assert.rejects(script, {
+    code: 'WRONGTYPE',
+    outcome: IS_RESP ? 'not-executed' : 'executed',
+  });
+  const refused = warlock.transaction([['INCR', 'refused'], ['SET']]);
+  await assert.rejects(refused, { code: 'ERR', outcome: 'not-executed', message: /arguments/ });
+  assert.equal(await warlock.get('refused'), null);
+  const long = '\u{fc}'.repeat(400_000);
+  assert.deepEqual(
+    await Promise.all([warlock.set('long', long), warlock.get('long'), warlock.delete('long')]),
+    [true, long, true],
+  );
   assert.deepEqual([await warlock.delete(key), await warlock.delete(key)], [true, false]);
 });
 
 test('mistakes get errors that say what to do', async () => {
-  const warlock = await client(cluster.gateway(1).replace('http://', ' ') + '/ui/');
+  const warlock = await client(
+    IS_RESP ? ` ${urlOf(1)}/0` : urlOf(1).replace('http://', ' ') + '/ui/',
+  );
   await assert.rejects(warlock.command('NOSUCH'), WarlockError);
   await assert.rejects(warlock.set('key', undefined), /a string, a finite number/);
   await assert.rejects(warlock.lock('job', { ttl: 30 }), /milliseconds/);
@@ -65,15 +102,19 @@ test('mistakes get errors that say what to do', async () => {
   await assert.rejects(warlock.command('PING'), /read\(\)/);
   const force = () => warlock.command('LOCK.FORCE', 'forced', 'stuck');
   await assert.rejects(warlock.withLock('forced', force), { code: 'lost' });
-  await assert.rejects(connect('redis://127.0.0.1'), /http:/);
+  await assert.rejects(connect('ftp://127.0.0.1'), /redis:.*http:/);
+  await assert.rejects(connect([cluster.gateway(1), 'redis://127.0.0.1:1']), /either/);
+  await assert.rejects(connect('redis://127.0.0.1:1/2'), /database 0/);
+  const wrongPort = cluster.gateway(1).replace('http', 'redis');
+  await assert.rejects(connect(wrongPort, { timeout: 2000 }), { code: 'unreachable' });
   await assert.rejects(connect(`127.0.0.1:${cluster.base}`, { timeout: 300 }), /gateway/);
   await assert.rejects(client(undefined, { user: 'nobody', password: 'x' }), { status: 401 });
   assert.equal(await warlock.command('INCR', 'after-mistakes'), 1);
 });
 
 test('a write whose response is lost is executed once', async () => {
-  const relay = await Relay.start(cluster.gateway(1));
-  const warlock = await client([relay.url, cluster.gateway(2)]);
+  const relay = await relayTo(1);
+  const warlock = await client([relay.url, urlOf(2)]);
   assert.equal(await warlock.command('INCR', 'lost'), 1);
   relay.losesResponses = true;
   assert.equal(await warlock.command('INCR', 'lost'), 2);
@@ -81,8 +122,8 @@ test('a write whose response is lost is executed once', async () => {
 });
 
 test('a write that no node answers is reported as unknown', async () => {
-  const relay = await Relay.start(cluster.gateway(1));
-  const warlock = await client(relay.url, { timeout: 2000 });
+  const relay = await relayTo(1);
+  const warlock = await client(relay.url, { timeout: 2000, discover: false });
   // On a busy machine, any call may exceed that timeout.
   await eventually(() => warlock.command('SET', 'doubt', 0));
   relay.losesResponses = true;
@@ -117,7 +158,7 @@ test('writes and a feed go on through kills of the master, each once', async () 
 });
 
 test('a lock has one holder', async () => {
-  const [first, second] = [await client(), await client(urlsOf(cluster).reverse())];
+  const [first, second] = [await client(), await client([3, 2, 1].map(urlOf))];
   const lock = await first.lock('job');
   await assert.rejects(second.lock('job', { wait: 0 }), { code: 'lock-held' });
   const holder = new RegExp(`job is held by warlock-web:${process.pid}@\\S+, for \\d+\\.\\d s`);
@@ -128,7 +169,10 @@ test('a lock has one holder', async () => {
   await lock.release();
   assert.ok((await waiter).token > lock.token);
   await assert.rejects(lock.guard('SET', 'result', 'late'), FENCED);
-  await assert.rejects(first.command('LOCK.GUARD', 'job', lock.token, 'DEL', 'result'), FENCED);
+  await assert.rejects(first.command('LOCK.GUARD', 'job', lock.token, 'DEL', 'result'), {
+    code: 'FENCED',
+  });
+  assert.equal(await first.get('result'), 'first');
   await (await waiter).release();
   const add = async (it) => it.set('sum', Number(await it.get('sum')) + 1);
   const turns = range(10).map((turn) => (turn % 2 ? first : second));
@@ -167,14 +211,15 @@ test('a section commits its writes with the release, or not at all', async () =>
     outcome: 'not-executed',
   });
   await assert.rejects(run('write INCR s:n', 'write SET'), { outcome: 'not-executed' });
-  await assert.rejects(run('write INCR s:a', 'write INCR s:n'), { outcome: 'executed' });
-  assert.equal(await warlock.get('s:n'), '2');
+  const failure = { code: 'WRONGTYPE', outcome: 'not-executed', failedWrite: 2 };
+  await assert.rejects(run('write INCR s:n', 'write INCR s:a'), failure);
+  assert.equal(await warlock.get('s:n'), '1');
   await warlock.lock('section');
 });
 
 test('calls that are made together run in their order, also beside mistakes', async () => {
-  const relay = await Relay.start(cluster.gateway(1));
-  const warlock = await client([relay.url, cluster.gateway(2)]);
+  const relay = await relayTo(1);
+  const warlock = await client([relay.url, urlOf(2)]);
   await warlock.set('ordered', 0);
   const mistakes = [['SET'], ['LPOP', 'ordered'], ['SELECT', 1], ['HLEN', 'ordered']];
   for (const first of [0, 100]) {
@@ -200,24 +245,77 @@ test('locks share a session, and one that is lost leaves the others held', async
   assert.equal(await sessionOf(kept), await sessionOf(forced));
   await warlock.command('LOCK.FORCE', forced.name, 'a test');
   await eventually(() => assert.ok(!forced.isHeld && !limited.isHeld));
+  await assert.rejects(forced.release(), { code: 'lost', message: /forced.*a test/ });
   await take(3);
   assert.ok(kept.isHeld);
   await eventually(async () => {
     const { holds } = JSON.parse(await cluster.ask(`LOCK.HISTORY ${limited.name}`));
-    assert.equal(holds.find((it) => it.token === limited.token)?.ended, 'released');
+    assert.equal(holds.find((it) => it.token === limited.token)?.ended, 'overdue');
   });
 });
 
 test('an idle session does not keep a program from ending', async () => {
-  const source = `import { connect } from '${import.meta.resolve('../dist/index.js')}';
-    const warlock = await connect('${cluster.gateway(1)}');
+  const source = `import { connect } from '${PACKAGE}';
+    const warlock = await connect('${urlOf(1)}');
     await warlock.section('idle', (section) => section.write('INCR', 'idle'));`;
-  const words = ['--input-type=module', '--eval', source];
-  await promisify(execFile)(process.execPath, words, { timeout: IDLE_MS / 2 });
+  await runNode('--input-type=module', '--eval', source);
+});
+
+test('a bundle renews while its event loop is blocked, hears of a loss, and ends', async (t) => {
+  const outDir = mkdtempSync(join(os.tmpdir(), 'warlock-bundle-'));
+  t.after(() => rmSync(outDir, { recursive: true }));
+  const source = `import { connect } from '${fileURLToPath(PACKAGE)}';
+    const warlock = await connect('${urlOf(1)}', { timeout: ${PATIENCE_MS} });
+    const lock = await warlock.lock('bundled', { ttl: 6000 });
+    while (lock.isHeld) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    console.log(lock.signal.reason.message);
+    await warlock.close();`;
+  const ssr = join(outDir, 'source.js');
+  writeFileSync(ssr, source);
+  const output = { entryFileNames: 'main.mjs', codeSplitting: false, keepNames: true };
+  const settings = { ssr, outDir, emptyOutDir: false, minify: true, rolldownOptions: { output } };
+  await build({ configFile: false, logLevel: 'warn', build: settings });
+  const [ended, warlock] = [runNode(join(outDir, 'main.mjs')), await client()];
+  await eventually(async () => {
+    const [holder] = (await warlock.read('LOCK.INFO', 'bundled')).holders;
+    assert.ok(holder.age > 6000);
+  });
+  await warlock.command('LOCK.FORCE', 'bundled', 'a test');
+  const { stdout, stderr } = await ended;
+  assert.match(stdout, /bundled was lost/);
+  assert.doesNotMatch(stdout, /no renewal/);
+  assert.equal(stderr, '');
+});
+
+test('only a client of a gateway loads the code for browsers', async () => {
+  const source = `import { registerHooks } from 'node:module';
+    registerHooks({ load: (url, context, next) => (console.log(url), next(url, context)) });
+    const warlock = await (await import('${PACKAGE}')).connect('${urlOf(1)}');
+    await warlock.withLock('loaded', () => undefined);
+    await warlock.close();`;
+  const { stdout } = await runNode('--input-type=module', '--eval', source);
+  assert.equal(/node_modules|dist\/(objects|mesh|client\/http)\//.test(stdout), !IS_RESP);
+});
+
+test('a release gives its reason to the history', async () => {
+  const lock = await (await client()).lock('reasoned');
+  await assert.rejects(lock.release({ reason: '' }), RangeError);
+  await lock.release({ reason: 'the input is missing' });
+  await lock.release();
+  await eventually(async () => assert.match(await cluster.ask('LOCK.HISTORY reasoned'), /input/));
+});
+
+test('many sections and their waiters run at once', async () => {
+  const warlock = await client();
+  const add = (it) =>
+    warlock.section(`many:${it % 50}`, (section) => section.write('INCR', 'many'));
+  await Promise.all(range(200).map(add));
+  assert.equal(await warlock.get('many'), '200');
 });
 
 test('close() saves the changes of shared objects, or fails', async (t) => {
   const warlock = await client();
+  if (IS_RESP) return assert.throws(() => warlock.objects, /gateway/);
   const counter = await warlock.objects.counter('closed');
   range(5000).forEach(() => counter.increment(1));
   await warlock.close();
@@ -261,13 +359,19 @@ test('observers follow an election', async () => {
   assert.equal((await leaders.next()).done, true);
 });
 
-test('after a sleep that only the date shows, the next check reports the loss', async (t) => {
-  const { signal } = await (await client()).lock('slept');
-  const woken = Date.now() + 30_000;
-  const date = t.mock.method(Date, 'now', () => woken);
-  assert.throws(() => signal.throwIfAborted(), { code: 'lost' });
-  date.mock.restore();
-  assert.equal(signal.aborted, true);
+test('a step of the date loses no lock, and the first check after a sleep does', async () => {
+  const source = `import os from 'node:os';
+    import { connect } from '${PACKAGE}';
+    const warlock = await connect('${urlOf(1)}', { timeout: ${PATIENCE_MS} });
+    const { signal } = await warlock.lock('slept');
+    const [date, uptime] = [Date.now(), os.uptime()];
+    Date.now = () => date + 3_600_000;
+    console.log(signal.aborted);
+    [Date.now, os.uptime] = [() => date + 3_630_000, () => uptime + 30];
+    console.log(signal.aborted, signal.reason.code);
+    await warlock.close();`;
+  const { stdout } = await runNode('--input-type=module', '--eval', source);
+  assert.equal(stdout, 'false\ntrue lost\n');
 });
 
 test('the keys of a session end with it, and a wait can be given up', async () => {
@@ -288,9 +392,9 @@ test('a gateway lists the others before itself', () =>
     assert.deepEqual(gateways, [...urlsOf(cluster).slice(1), cluster.gateway(1)]);
   }));
 
-test('a client that learns the gateways outlives the one that it was given', async () => {
-  const relay = await Relay.start(cluster.gateway(1));
-  const warlock = await client(relay.url, { discover: true });
+test('a client that learns the nodes outlives the one that it was given', async () => {
+  const relay = await relayTo(1);
+  const warlock = await client(relay.url);
   relay.cut();
   assert.equal(await warlock.command('INCR', 'learned'), 1);
 });

@@ -1,7 +1,7 @@
 /** A state that all pages of an app share. Each page applies the same calls in the same order. */
 
 import { closedError, WarlockError } from '../client/error.js';
-import { Socket } from '../client/socket.js';
+import { Socket } from '../client/http/socket.js';
 import { connect, type Options, type Warlock } from '../client/warlock.js';
 import { Deferred, isText, Listeners, pause, randomId, toJson } from '../util.js';
 import { Follower } from './follower.js';
@@ -212,8 +212,8 @@ export class App<State extends object, Operations extends Record<string, Operati
   async #add(warlock: Warlock, trim: string[], ...fields: string[]): Promise<unknown> {
     if (!this.#history.last) return null;
     const id = `${partsOf(this.#history.last[0]).epoch}-*`;
-    const words = ['XADD', this.#key(warlock, 'calls'), 'NOMKSTREAM', ...trim, id, ...fields];
-    return (await warlock.patient.send(words, 'write'))['result'];
+    const command = ['XADD', this.#key(warlock, 'calls'), 'NOMKSTREAM', ...trim, id, ...fields];
+    return warlock.patient.command(command, undefined, false);
   }
 
   #settle({ id, outcome, isCheckpointDue }: Applied): void {

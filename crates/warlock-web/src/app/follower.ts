@@ -1,7 +1,7 @@
 /** Feeds the history of an app from its stream, through any node. */
 
 import { WarlockError } from '../client/error.js';
-import { Socket } from '../client/socket.js';
+import { Socket } from '../client/http/socket.js';
 import type { Warlock } from '../client/warlock.js';
 import { partsOf, type Entry, type History } from './history.js';
 

@@ -1,120 +1,118 @@
-/** The files of a login, which may be replaced at any time. No message quotes their contents. */
+/** The login of a client, whose files may be replaced at any time. */
 
-import { builtin, nodeProcess, type Pems } from './system.js';
+import { within } from '../util.js';
+import { describeCause, WarlockError } from './error.js';
+import { identityOf, type Identity, type Login, type LoginFiles } from './login.js';
+import { checkedPems } from './pem.js';
+import { builtin, nodeProcess } from './system.js';
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
-export interface LoginFiles {
-  /**
-   * The path of a credentials file, as `warlock-admin user add` writes it. Its CA or certificate
-   * turns TLS on, and changes of the file apply at once. Only in Node.
-   */
-  credentials?: string | undefined;
-  /** The path of a PEM file with the authorities to trust. It turns TLS on. Only in Node. */
-  ca?: string | undefined;
-}
+/** How long a request waits for the files: usually, and after its login was refused. */
+const READ_WAIT_MS = 50;
+const REFUSED_WAIT_MS = 1000;
 
-export interface Contents {
-  user?: string | undefined;
-  password?: string | undefined;
-  pems?: Pems | undefined;
-}
+/** For so long, requests over HTTP do not make the client read the files again. */
+const KEPT_MS = 1000;
 
-/** The absolute paths, and the last usable text of each. */
-export interface Reading {
-  paths: LoginFiles;
-  texts: LoginFiles;
-}
+const FILES = ['credentials', 'ca'] as const;
 
 export class Credentials {
-  #contents: Contents;
+  /** The last usable version. Reading it touches no file. */
+  current: Identity;
+  readonly login: Login;
+  /** The absolute paths, and the last usable text of each. */
+  readonly paths: LoginFiles = {};
+  texts: LoginFiles = {};
+  #reading: Promise<void> | undefined;
+  #readAt = performance.now();
 
-  constructor(readonly reading: Reading) {
-    this.#contents = this.#parse(reading.texts);
-  }
-
-  static read(files: LoginFiles): Credentials | undefined {
-    if (files.credentials === undefined && files.ca === undefined) return undefined;
-    if (!nodeProcess) throw new TypeError('a page cannot read the files of credentials and ca');
-    const paths = each(files, (it, option) => {
-      if (typeof it === 'string' && /^.+$/.test(it)) return builtin('path').resolve(it);
-      throw new TypeError(`the option ${option} is the path of a file`);
-    });
-    return new Credentials({ paths, texts: each(paths, readText) });
-  }
-
-  /** What the files hold now, or else their last usable version. */
-  current(): Contents {
-    const { paths, texts: known } = this.reading;
-    try {
-      // A pipe can be read only once.
-      const texts = each(paths, (it, option) =>
-        builtin('fs').statSync(it).isFile() ? readText(it) : known[option],
-      );
-      if (texts.credentials === known.credentials && texts.ca === known.ca) return this.#contents;
-      const contents = this.#parse(texts);
-      // Without its CA, a file that is half written would trust other servers.
-      if (contents.pems?.ca || !this.#contents.pems?.ca) {
-        [this.#contents, this.reading.texts] = [contents, texts];
+  constructor(options: Login & LoginFiles) {
+    this.login = { user: options.user, password: options.password, token: options.token };
+    for (const file of FILES) {
+      const path = options[file];
+      if (path === undefined) continue;
+      if (!nodeProcess) throw new TypeError('a page cannot read the files of credentials and ca');
+      if (typeof path !== 'string' || !/^.+$/.test(path)) {
+        throw new TypeError(`the option ${file} is the path of a file`);
       }
+      this.paths[file] = builtin('path').resolve(path);
+      this.texts[file] = readText(path);
+    }
+    this.current = checked(identityOf(this.login, this.texts));
+  }
+
+  /** Reads the files again. A slow disk or a full thread pool delays nothing beyond `waitMs`. */
+  async refresh(waitMs = READ_WAIT_MS): Promise<void> {
+    this.refreshIfOld(0);
+    if (this.#reading) await within(waitMs, this.#reading);
+  }
+
+  /** Reads the files again in the background, unless they were read within `ageMs`. */
+  refreshIfOld(ageMs = KEPT_MS): void {
+    if (this.#reading || !FILES.some((it) => this.paths[it])) return;
+    if (performance.now() < this.#readAt + ageMs) return;
+    this.#readAt = performance.now();
+    this.#reading = this.#read().finally(() => (this.#reading = undefined));
+  }
+
+  /** The error for a refused login. A refusal is not final if the files have changed since. */
+  async review(error: WarlockError, used: Identity): Promise<WarlockError> {
+    if (error.status !== 401) return error;
+    await this.refresh(REFUSED_WAIT_MS);
+    return this.current === used ? error : new WarlockError(error.code, error.detail);
+  }
+
+  async #read(): Promise<void> {
+    const fs = builtin('fs/promises');
+    try {
+      const texts = { ...this.texts };
+      for (const file of FILES) {
+        const path = this.paths[file];
+        if (path === undefined) continue;
+        // A pipe can be read only once.
+        const stats = await fs.stat(path);
+        if (stats.isFile() && stats.size <= FILE_BYTES_MAX) {
+          texts[file] = decode(path, await fs.readFile(path));
+        }
+      }
+      if (FILES.every((file) => texts[file] === this.texts[file])) return;
+      const identity = checked(identityOf(this.login, texts));
+      // Without its CA, a file that is half written would trust other servers.
+      if (identity.pems?.ca || !this.current.pems?.ca)
+        [this.current, this.texts] = [identity, texts];
     } catch {
       // The file is being replaced.
     }
-    return this.#contents;
   }
-
-  #parse(texts: LoginFiles): Contents {
-    const parts = texts.credentials === undefined ? {} : parse(texts.credentials);
-    const { user, password, certificate: cert, key } = parts;
-    const ca = texts.ca ?? parts['ca'];
-    if ((ca ?? cert ?? key) === undefined) return { user, password };
-    if (ca?.includes('-----END CERTIFICATE-----') === false) {
-      throw new TypeError('the CA holds no certificate in PEM');
-    } else if (!cert !== !key) {
-      throw new TypeError('the credentials need both a certificate and its key, or neither');
-    }
-    builtin('tls').createSecureContext({ ca, cert, key });
-    return { user, password, pems: { ca, cert, key } };
-  }
-}
-
-function each(
-  { credentials, ca }: LoginFiles,
-  map: (value: string, option: keyof LoginFiles) => string | undefined,
-): LoginFiles {
-  return {
-    credentials: credentials === undefined ? undefined : map(credentials, 'credentials'),
-    ca: ca === undefined ? undefined : map(ca, 'ca'),
-  };
 }
 
 function readText(path: string): string {
   const fs = builtin('fs');
-  if (fs.statSync(path).size <= FILE_BYTES_MAX) return fs.readFileSync(path, 'utf8');
+  let bytes: Uint8Array | undefined;
+  try {
+    if (fs.statSync(path).size <= FILE_BYTES_MAX) bytes = fs.readFileSync(path);
+  } catch (cause) {
+    const { code } = describeCause(cause);
+    throw Object.assign(new TypeError(`cannot read ${path} (${code})`, { cause }), { code });
+  }
+  if (bytes && bytes.length <= FILE_BYTES_MAX) return decode(path, bytes);
   throw new RangeError(`${path} has more than 1 MiB, which is too much for credentials`);
 }
 
-function parse(text: string): Record<string, string> {
-  const parts: Record<string, string> = {};
-  let section: string | undefined;
-  for (const [index, line] of text
-    .split('\n')
-    .map((it) => it.trim())
-    .entries()) {
-    if (line === '' || line.startsWith('#')) continue;
-    const [, name, value] = /^(user|password)\s*=\s*(.+)$/.exec(line) ?? [];
-    const [, heading] = /^\[(ca|certificate|key)]$/.exec(line) ?? [];
-    if (name && value) {
-      parts[name] = value;
-    } else if (heading) {
-      parts[(section = heading)] = '';
-    } else if (section && !line.startsWith('[')) {
-      parts[section] += `${line}\n`;
-    } else {
-      const expected = 'user =, password =, [ca], [certificate] or [key]';
-      throw new TypeError(`line ${index + 1} of the credentials file must be ${expected}`);
-    }
+function decode(path: string, bytes: Uint8Array): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+  } catch {
+    throw new TypeError(`${path} is not text in UTF-8; certificates and keys must be PEM`);
   }
-  if (Object.keys(parts).length === 0) throw new TypeError('the credentials file is empty');
-  return parts;
+}
+
+function checked(identity: Identity): Identity {
+  const { user, password, token, pems } = identity;
+  if (pems) identity.pems = checkedPems(pems);
+  if (user !== undefined && (password ?? token ?? pems?.cert) === undefined) {
+    throw new TypeError('a user needs a password or a certificate');
+  }
+  return identity;
 }

@@ -1,10 +1,12 @@
 /** An election is a lock whose owner carries the name of the candidate. */
 
 import { checkOptions, onAbort, pause } from '../util.js';
+import type { Limits } from './dispatcher.js';
 import { WarlockError } from './error.js';
 import { Lock, type Locker, type LockOptions } from './lock.js';
+import { toCommand } from './values.js';
 
-const ASK_MS = 250;
+const POLL_MS = 250;
 
 export interface Leader {
   /** The name that it has campaigned under. */
@@ -37,19 +39,19 @@ export class Election {
 
   /** The present leader, or null. */
   leader(): Promise<Leader | null> {
-    return this.#ask();
+    return this.#query();
   }
 
   /** The present leader, and then each change. It polls every 250 ms, and may miss a short term. */
   async *observe(options: { signal?: AbortSignal } = {}): AsyncGenerator<Leader | null> {
     checkOptions('observe', options, 'signal');
     const ending = new AbortController();
-    const undo = onAbort([options.signal, this.locker.ledgers.sessions.http.closing.signal], () =>
+    const undo = onAbort([options.signal, this.locker.locks.sessions.closing], () =>
       ending.abort(),
     );
     try {
-      for (let told: Leader | null | undefined; ; await pause(ASK_MS, ending.signal)) {
-        const leader = await this.#ask({ signal: ending.signal, timeoutMs: Infinity });
+      for (let told: Leader | null | undefined; ; await pause(POLL_MS, ending.signal)) {
+        const leader = await this.#query({ signal: ending.signal, deadline: Infinity });
         if (told === undefined || leader?.token !== told?.token) yield (told = leader);
       }
     } catch (error) {
@@ -59,13 +61,9 @@ export class Election {
     }
   }
 
-  async #ask(limits?: { signal: AbortSignal; timeoutMs: number }): Promise<Leader | null> {
-    const request = { method: 'POST', path: '/v1/command', body: ['LOCK.INFO', this.name] };
-    const { result } = await this.locker.ledgers.sessions.http.send({
-      ...request,
-      ...limits,
-      isHarmless: true,
-    });
+  async #query(limits?: Limits): Promise<Leader | null> {
+    const { dispatcher } = this.locker.locks.sessions;
+    const result = await dispatcher.read(toCommand(['LOCK.INFO', this.name]), limits);
     const [holder] = (result as { holders: { owner: string; token: number }[] }).holders;
     return holder ? { candidate: holder.owner.replace(/#[^#]*$/, ''), token: holder.token } : null;
   }

@@ -21,6 +21,8 @@ export interface Problem {
  */
 export class WarlockError extends Error {
   override readonly name = 'WarlockError';
+  /** Which write of a section has failed, counted from 1. */
+  declare failedWrite?: number;
 
   constructor(
     /**
@@ -39,20 +41,19 @@ export class WarlockError extends Error {
     readonly detail: string,
     /** With `unknown`, the call may have taken effect or may still. */
     readonly outcome: Outcome = 'not-executed',
-    /** The HTTP status, or 0 without a response. */
+    /** The HTTP status, or its equivalent for a `redis://` node. It is 0 without a response. */
     readonly status = 0,
   ) {
     super(`${code}: ${detail}${outcome === 'unknown' ? ' (the outcome is unknown)' : ''}`);
   }
 
   static of({ code, detail, status = 0 }: Problem, outcome?: Outcome): WarlockError {
-    const advice = detail.replace('send this command by itself', 'send this one with read()');
-    return new WarlockError(code, advice, outcome, status);
+    return new WarlockError(code, detail, outcome, status);
   }
 
-  /** @internal The same error, for a call that is known to have changed nothing. */
-  unexecuted(): WarlockError {
-    return new WarlockError(this.code, this.detail, 'not-executed', this.status);
+  /** @internal A copy of the error with another outcome. */
+  withOutcome(outcome: Outcome): WarlockError {
+    return new WarlockError(this.code, this.detail, outcome, this.status);
   }
 
   /** Whether another node would refuse the call too. */
@@ -63,4 +64,28 @@ export class WarlockError extends Error {
 
 export function closedError(): WarlockError {
   return new WarlockError('closed', 'it was closed');
+}
+
+export function abortedError(): WarlockError {
+  return new WarlockError('aborted', 'the call was aborted');
+}
+
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  return error instanceof WarlockError && codes.includes(error.code);
+}
+
+/** Refuses a node that lacks the lock protocol of this package. */
+export function checkFeatureVersion(url: string, version: unknown): void {
+  if (typeof version === 'number' && version >= 7) return;
+  const detail =
+    `${url} lacks feature version 7, and this package needs Warlock 0.7.0 on all nodes: ` +
+    'finish the upgrade, see `warlock-admin upgrade status`';
+  throw new WarlockError('feature-not-enabled', detail, 'not-executed', 503);
+}
+
+/** The code of Node's error, and whether the error is about a certificate. */
+export function describeCause(error: unknown): { code?: string; isUntrusted: boolean } {
+  const code = (error as { code?: unknown } | undefined)?.code;
+  if (typeof code !== 'string') return { isUntrusted: false };
+  return { code, isUntrusted: /CERT|SIGNATURE/.test(code) };
 }

@@ -1,15 +1,25 @@
 /** Native locks. They belong to a session, so they are kept for as long as this program runs. */
 
-import { isRead } from './commands.js';
-import { closedError, WarlockError } from './error.js';
-import { REVOKED, type Ledger, type Ledgers, type Request } from './ledger.js';
-import type { Pipeline } from './pipeline.js';
-import { checkTime, keepCurrent } from './session.js';
+import { checkOptions, isText, keepCurrent } from '../util.js';
+import type { Calls } from './calls.js';
+import type { Catalog } from './catalog.js';
+import { checkTime } from './clock.js';
+import { hasCode, WarlockError, type Outcome } from './error.js';
+import { GONE, OVERDUE, type LockRequest } from './lock-request.js';
+import type { LockSession, LockSessions } from './lock-session.js';
+import { toCommand, type Command, type Reply, type Word } from './values.js';
 import { Waiter } from './waiter.js';
-import { decode, encode, type Reply, type Word } from './words.js';
+
+/** How long a call that has found the lock lost waits for the stream to tell why. */
+const CAUSE_WAIT_MS = 1000;
+
+const REASON_BYTES_MAX = 1024;
 
 export interface LockOptions {
-  /** Milliseconds in the queue before the call fails with `lock-held`. The default is no limit. */
+  /**
+   * Milliseconds before the call fails with `lock-held`, or as unavailable if no node answers. It
+   * may take a second longer. The default is no limit.
+   */
   wait?: number;
   /**
    * Milliseconds after which the cluster frees the lock if this program is gone. The default is
@@ -23,55 +33,54 @@ export interface LockOptions {
   /** More names. All are granted together, under one token. */
   also?: readonly string[];
   /**
-   * Milliseconds after the grant at which the lock counts as lost. It is released a tenth of `ttl`
-   * later, or expires if the event loop is blocked. The default is no limit.
+   * Milliseconds after the grant at which the lock counts as lost. The cluster frees it a tenth of
+   * `ttl` later. The default is no limit.
    */
   maxHold?: number;
   /** Gives up the wait. */
   signal?: AbortSignal;
 }
 
-/** What locks need of their client. */
-export interface Locker {
-  ledgers: Ledgers;
-  calls: Pipeline;
+export interface ReleaseOptions {
+  /** Up to 1,024 bytes for the history of the lock, such as why the work has failed. */
+  reason?: string;
 }
 
-const RELEASED = 'it was released';
+/** What locks need of their client. */
+export interface Locker {
+  locks: LockSessions;
+  calls: Calls;
+  catalog: Catalog;
+}
 
 /**
- * A lock that was granted. It is renewed in the background. If an operator forces it, the holder
- * notices at the next renewal, after at most a third of `ttl`.
+ * A lock that was granted. It is renewed in the background, and the cluster reports its loss.
  *
- * Node renews on a worker thread while the event loop is blocked, and warns if a bundle lacks the
- * files of that thread. A page that is blocked for too long loses its locks.
+ * Node renews on a worker thread while the event loop is blocked. A page that is blocked for too
+ * long loses its locks.
  */
 export class Lock {
   readonly name: string;
-  /** Why it is over. */
-  #loss: string | undefined;
+  /** The fencing token. A later grant has a greater one. */
+  readonly token: number;
+  #isLetGo = false;
   #ending: AbortController | undefined;
-  /** Whether the first release has found the lock held. */
-  #hasLasted: Promise<boolean> | undefined;
+  /** The result of the first release. */
+  #released: Promise<void> | undefined;
 
   private constructor(
-    /** The fencing token. A later grant has a greater one. */
-    readonly token: number,
-    private readonly request: Request,
-    private readonly ledger: Ledger,
-    private readonly calls: Pipeline,
+    private readonly request: LockRequest,
+    private readonly locks: LockSession,
+    private readonly calls: Calls,
   ) {
     this.name = request.name;
-    request.lose = (reason) => {
-      this.#end(reason);
-      // After its longest hold, the session ends once the holder has had time to stop.
-      if (reason === REVOKED) ledger.retire(request, true);
-    };
+    this.token = request.token;
+    request.onLoss = () => this.#ending?.abort(this.lostError());
   }
 
   /** @internal */
   static async acquire(
-    { ledgers, calls }: Locker,
+    { locks, calls }: Locker,
     name: string,
     options: LockOptions,
     candidate?: string,
@@ -80,39 +89,27 @@ export class Lock {
     const { shared, permits, also = [], signal } = options;
     if (wait !== Infinity) checkTime('wait', wait, 0);
     if (maxHold !== Infinity) checkTime('maxHold', maxHold, 1);
+    checkTime('ttl', ttl, 1000);
     if (Array.isArray(name) || !Array.isArray(also)) {
       throw new TypeError("lock several names as in lock('a', { also: ['b', 'c'] })");
     }
     if (shared && permits !== undefined) {
       throw new WarlockError('ERR', 'give either shared or permits', 'not-executed', 400);
     }
-    encode([name]);
-    const terms = { also, shared, permits, signal, deadline: Date.now() + wait };
-    const [ledger, request] = await ledgers.enter(ttl, maxHold !== Infinity, `${name}`, candidate);
-    const { session } = ledger;
-    try {
-      const token = await new Waiter(ledger, request, terms).wait();
-      session.signal.throwIfAborted();
-      const lock = new Lock(token, request, ledger, calls);
-      if (maxHold !== Infinity) session.limit(maxHold, () => lock.finish());
-      return lock;
-    } catch (error) {
-      // If an earlier attempt of a try is granted after all, the next listing finds it.
-      const hasNoClaim = wait === 0 && error instanceof WarlockError && error.code === 'lock-held';
-      ledger.retire(request, hasNoClaim || ledgers.sessions.isClosed);
-      if (ledgers.sessions.isClosed) throw closedError();
-      const isGone = error instanceof WarlockError && error.code === 'NOSESSION';
-      if (isGone) session.close().catch(() => undefined);
-      const reason: unknown = session.isAlive ? error : session.signal.reason;
-      throw reason instanceof WarlockError ? WarlockError.of(reason) : reason;
-    }
+    const [first, ...others] = toCommand([name, ...(also as string[])]) as string[];
+    const mode =
+      permits === undefined ? (shared ? ['SHARED'] : []) : toCommand(['PERMITS', permits]);
+    const terms = { name: first!, also: others, mode, wait, ttl, maxHold, candidate, signal };
+    const [session, request] = await new Waiter(locks, terms).wait();
+    return new Lock(request, session, calls);
   }
 
   /** Aborts when the lock is released or lost. Stop the work that it protects then. */
   get signal(): AbortSignal {
     if (!this.#ending) {
+      const { isHeld } = this;
       this.#ending = new AbortController();
-      if (this.#loss) this.#ending.abort(this.#error());
+      if (!isHeld) this.#ending.abort(this.lostError());
       keepCurrent(this.#ending.signal, () => this.isHeld);
     }
     return this.#ending.signal;
@@ -120,103 +117,165 @@ export class Lock {
 
   /** Whether it was neither released nor lost. `guard` is the only check without a delay. */
   get isHeld(): boolean {
-    if (!this.#loss && this.ledger.session.isAlive) this.ledger.owner.catchUp();
-    return !this.#loss;
+    return !this.#isLetGo && this.locks.lasts(this.request);
   }
 
   /**
-   * Executes a command only if this grant still holds the lock. Fails with `FENCED` otherwise. No
-   * earlier write with an unknown outcome takes effect after a guarded read.
+   * Executes a command only if this grant still holds the lock. Fails with `FENCED` or `lost`
+   * otherwise. No earlier write with an unknown outcome takes effect after a guarded read.
    */
-  async guard(...words: Word[]): Promise<Reply> {
-    const command = this.#guarded(words);
+  async guard(...args: Word[]): Promise<Reply> {
+    const command = toCommand(args.flat());
+    if (!this.isHeld) throw this.#fencedError();
+    const guard = { prefix: this.#guardPrefix, serials: this.locks.session.serials };
     try {
-      return decode((await this.calls.send(command, isRead(command) ? 'read' : 'write'))['result']);
+      return await this.calls.command(command, guard);
     } catch (error) {
-      if (this.#isLoss(error)) this.request.lose?.(REVOKED);
-      throw error;
+      throw hasCode(error, 'FENCED') && (await this.#isFenced()) ? this.#fencedError() : error;
     }
   }
 
   /** As `guard`, and releases the lock in the same step, even if the command fails. */
-  async releaseAfter(...words: Word[]): Promise<Reply> {
-    return (await this.commit([words]))[0] ?? null;
-  }
-
-  /** @internal Executes the commands and the release as one transaction. */
-  async commit(writes: Word[][]): Promise<Reply[]> {
-    const commands = [...writes.map((it) => this.#guarded(it)), this.#release];
-    this.#end(RELEASED);
-    const replies = this.calls.send(commands, 'write').catch((error: unknown) => {
-      throw this.#isLoss(error) ? (error as WarlockError).unexecuted() : error;
+  async releaseAfter(...args: Word[]): Promise<Reply> {
+    const guarded = [...this.#guardPrefix, ...toCommand(args.flat())];
+    if (!this.isHeld) throw this.#fencedError();
+    const reply = await this.#releaseBy(async () => {
+      this.request.isReleasing = true;
+      const commands = [guarded, this.locks.releaseCommand(this.name, this.token)];
+      const [result, release] = await this.calls.transaction(commands, this.locks.session.serials);
+      if (release instanceof WarlockError && !hasCode(release, 'FENCED')) throw release;
+      return release instanceof WarlockError ? undefined : { result };
     });
-    const isExecuted = replies.then(
-      () => true,
-      (it: unknown) => it instanceof WarlockError && it.outcome === 'executed',
-    );
-    this.#hasLasted ??= isExecuted;
-    this.ledger.retire(this.request, await isExecuted);
-    return (decode((await replies)['results']) as Reply[]).slice(0, -1);
+    if (!reply) throw this.#fencedError();
+    if (reply.result instanceof WarlockError) throw reply.result;
+    return reply.result ?? null;
   }
 
-  /** Releases all names of the lock. If that fails, the client keeps trying. */
-  async release(): Promise<void> {
-    await this.finish();
+  /**
+   * Releases all names of the lock. Fails with `lost` if the lock was lost before. After any other
+   * failure, the client keeps trying.
+   */
+  async release(options: ReleaseOptions = {}): Promise<void> {
+    checkOptions('release', options, 'reason');
+    const { reason } = options;
+    if (reason !== undefined && !(reason && isText(reason, REASON_BYTES_MAX))) {
+      throw new RangeError(`a reason is a string of 1 to ${REASON_BYTES_MAX} bytes`);
+    }
+    if (this.#released) return this.#released;
+    const extra = reason === undefined ? [] : ['REASON', reason];
+    if (!this.isHeld) return (this.#released = this.#giveBackLost(extra));
+    const isReleased = await this.#releaseBy(async () => {
+      await this.calls.drained();
+      this.request.isReleasing = true;
+      try {
+        await this.locks.dispatcher.send(this.locks.releaseCommand(this.name, this.token, extra));
+        return true;
+      } catch (error) {
+        if (!hasCode(error, 'FENCED', 'closed')) throw error;
+        // An attempt whose reply was lost may have released it, unless the stream says otherwise.
+        const isInDoubt = (error as WarlockError).outcome === 'unknown';
+        const isOwn =
+          hasCode(error, 'closed') || (isInDoubt && this.request.loss?.kind !== 'fenced');
+        return isOwn || undefined;
+      }
+    });
+    if (!isReleased) throw this.lostError();
   }
 
-  /** @internal Releases it, and tells whether it has lasted until then. */
-  finish(): Promise<boolean> {
-    return (this.#hasLasted ??= this.#giveBack());
+  /** @internal Sends `LOCK.COMMIT` with these steps. Returns its reply, unless the lock is lost. */
+  async commit(steps: Command): Promise<Reply[]> {
+    if (!this.isHeld) throw this.lostError();
+    const { dispatcher, session } = this.locks;
+    const reply = await this.#releaseBy(async () => {
+      await this.calls.drained();
+      const { serials } = session;
+      const { deadline } = dispatcher;
+      const serial = await serials.take(1, deadline);
+      this.request.isReleasing = true;
+      const head = () => ['LOCK.COMMIT', session.id, serial, serials.lowest, this.name, this.token];
+      const call = dispatcher.submit(() => toCommand(head()).concat(steps), { deadline });
+      try {
+        const decided = await serials.track(serial, call.promise);
+        return decided[0] === 'FENCED' ? undefined : decided;
+      } catch (error) {
+        if (hasCode(error, 'NOSESSION') && call.doubts === 0) return undefined;
+        throw error;
+      }
+    });
+    if (!reply) throw this.lostError();
+    return reply;
   }
 
-  /** @internal Why it has not lasted. */
-  get loss(): string {
-    return this.#loss === undefined || this.#loss === RELEASED ? REVOKED : this.#loss;
+  /** @internal */
+  lostError(outcome?: Outcome): WarlockError {
+    const { loss } = this.request;
+    const detail = loss ? `${this.name} was lost: ${loss.reason}` : `${this.name} was released`;
+    return new WarlockError('lost', detail, outcome);
   }
 
-  async #giveBack(): Promise<boolean> {
-    const wasHeld = this.isHeld;
-    this.#end(RELEASED);
+  get #guardPrefix(): Command {
+    return ['LOCK.GUARD', this.name, `${this.token}`];
+  }
+
+  /** `FENCED` if the cluster has ended the hold, and `lost` if only this client has. */
+  #fencedError(): WarlockError {
+    const error = this.lostError();
+    const isFenced = (this.request.loss?.kind ?? 'fenced') === 'fenced';
+    return isFenced ? new WarlockError('FENCED', error.detail, 'not-executed', 409) : error;
+  }
+
+  /** Lets the lock go by `release`, which returns undefined if it has found the lock lost. */
+  #releaseBy<T>(release: () => Promise<T | undefined>): Promise<T | undefined> {
+    this.#isLetGo = true;
+    const ended = this.#finish(release);
+    const check = (result: T | undefined) => {
+      if (result === undefined) throw this.lostError();
+    };
+    this.#released = ended.then(check, () => undefined);
+    this.#released.catch(() => undefined);
+    // No request is sent before the next microtask, so the work learns of the end first.
+    this.#ending?.abort(this.lostError());
+    return ended;
+  }
+
+  async #finish<T>(release: () => Promise<T | undefined>): Promise<T | undefined> {
     try {
-      // A lock that its user may no longer see looks revoked, but the session still renews it.
-      if (this.#loss === REVOKED) this.ledger.abandon(this.request);
-      else await this.calls.send(this.#release, 'repeatable');
-      this.ledger.retire(this.request, true);
-      return wasHeld;
+      const result = await release();
+      if (result === undefined) await this.#noteLoss();
+      this.locks.forget(this.request);
+      return result;
     } catch (error) {
-      const { code, outcome } = error as WarlockError;
-      this.ledger.retire(this.request, ['FENCED', 'closed'].includes(code));
-      // An attempt whose reply was lost may have released it.
-      if (code === 'FENCED') return wasHeld && outcome === 'unknown';
-      if (code === 'closed' || !wasHeld) return wasHeld;
-      this.#hasLasted = Promise.resolve(true);
+      this.locks.abandon(this.request);
       throw error;
     }
   }
 
-  get #release(): unknown[] {
-    return ['LOCK.RELEASE', this.name, `${this.token}`];
+  async #giveBackLost(options: string[]): Promise<void> {
+    this.#isLetGo = true;
+    const { request, locks } = this;
+    if (request.loss === OVERDUE && locks.session.isAlive) {
+      request.isReleasing = true;
+      const release = locks.releaseCommand(this.name, this.token, ['OVERDUE', ...options]);
+      // If this fails, the cluster frees the lock by itself.
+      const deadline = performance.now() + CAUSE_WAIT_MS;
+      await locks.dispatcher.send(release, { deadline }).catch(() => undefined);
+    }
+    locks.forget(request);
+    throw this.lostError();
   }
 
-  #end(reason: string): void {
-    if (this.#loss) return;
-    this.#loss = reason;
-    this.#ending?.abort(this.#error());
+  /** Whether a `FENCED` is about this lock. A guarded command may be refused for another token. */
+  async #isFenced(): Promise<boolean> {
+    if (this.request.loss?.kind === 'fenced') return true;
+    const check = this.locks.dispatcher.read(['LOCK.CHECK', this.name, `${this.token}`]);
+    if (!hasCode(await check.catch((error: unknown) => error), 'FENCED')) return false;
+    if (!this.#isLetGo) await this.#noteLoss();
+    return true;
   }
 
-  #error(): WarlockError {
-    return new WarlockError('lost', this.#loss ?? RELEASED);
-  }
-
-  /** A command itself may be refused for another token. */
-  #isLoss(error: unknown): boolean {
-    const isFenced = error instanceof WarlockError && error.code === 'FENCED';
-    return isFenced && error.detail.startsWith(`token ${this.token} `);
-  }
-
-  #guarded(words: Word[]): unknown[] {
-    // After the longest hold the cluster would still execute it, until the release.
-    if (this.ledger.session.isOverdue) throw this.#error();
-    return encode(['LOCK.GUARD', this.name, this.token, ...words.flat()]);
+  async #noteLoss(): Promise<void> {
+    if (!this.request.loss) await this.locks.session.catchUp(CAUSE_WAIT_MS);
+    this.request.lose(GONE);
+    this.locks.forget(this.request);
   }
 }

@@ -1,13 +1,20 @@
-/** Sessions that renew themselves. */
+/** A session that renews itself, on the connection of its stream. */
 
-import { inBackground, type Timer } from '../util.js';
-import { closedError, WarlockError } from './error.js';
-import type { Http } from './http.js';
-import { Lease, LOOK_MS, LOSSES, now, TRUSTED_SHARE } from './lease.js';
-import { Standby } from './standby.js';
+import { Ending, inBackground, keepCurrent, onAbort, pause } from '../util.js';
+import type { Signal, Timer } from '../util.js';
+import { now } from './clock.js';
+import { hasCode, WarlockError } from './error.js';
+import type { Lease } from './lease.js';
+import type { Endpoint } from './nodes.js';
+import { Serials } from './serials.js';
+import type { Sessions } from './sessions.js';
+import type { SessionEvent, Stream } from './transport.js';
 
-/** How long the thread outlasts the last session, so that a series of them shares one. */
-export const IDLE_MS = 60_000;
+/** Timers stand still while the device sleeps, so the clock is read this often. */
+const CHECK_MS = 250;
+
+/** The shortest time between two new streams. */
+const RECONNECT_PAUSE_MS = 20;
 
 export interface SessionOptions {
   /**
@@ -19,152 +26,217 @@ export interface SessionOptions {
   name?: string;
 }
 
-/** The sessions of a client, until they are closed or have expired. */
-export class Sessions {
-  readonly standby: Standby;
-  readonly #all = new Set<Session>();
-  #idle: Timer | undefined;
-  #isClosed = false;
-
-  constructor(readonly http: Http) {
-    this.standby = new Standby(http);
-  }
-
-  get isClosed(): boolean {
-    return this.#isClosed;
-  }
-
-  async open({ ttl = 30_000, name }: SessionOptions, isForLocks = false): Promise<Session> {
-    checkTime('ttl', ttl, 1000);
-    this.http.keepsToCluster = true;
-    const [body, sent] = [{ ttl: `${ttl}ms`, name }, now()];
-    const request = { method: 'POST', path: '/v1/sessions', body, isHarmless: true };
-    const { id } = await this.http.send(request);
-    // This session holds nothing, and expires.
-    if (this.#isClosed) throw closedError();
-    const session = new Session(
-      this,
-      Lease.begin({ session: id as number, ttl, isForLocks }, sent),
-    );
-    this.#all.add(session);
-    clearTimeout(this.#idle);
-    return session;
-  }
-
-  forget(session: Session): void {
-    if (this.#all.delete(session) && this.#all.size === 0) {
-      this.#idle = inBackground(() => this.standby.stop(), IDLE_MS);
-    }
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.standby.stop();
-    await Promise.allSettled([...this.#all].map((it) => it.close()));
-  }
+/** The locks of a session. */
+export interface Observer {
+  onEvent(event: SessionEvent): void;
+  /** Ends what is due, and returns the milliseconds until more is. */
+  check(): number;
 }
 
 /** Keeps keys and locks for as long as this program runs and reaches the cluster. */
 export class Session {
   readonly id: number;
+  /** @internal */
+  readonly serials: Serials;
+  /** @internal */
+  observer: Observer | undefined;
+  /** @internal The log time of the latest renewal, and when its request was sent. */
+  sample: { logTime: number; sentAt: number } | undefined;
+  /** @internal The error of the latest attempt to renew, if that has failed. */
+  failure: WarlockError | undefined;
   readonly #ending = new AbortController();
   #isOver = false;
   #timer: Timer | undefined;
-  #release: (() => Promise<unknown>) | undefined;
+  #keepsProgram = true;
+  #current: { endpoint: Endpoint; stream: Stream; omitsOwn: boolean } | undefined;
+  #omitsOwn = true;
+  /** Aborts when a renewal is wanted at once. */
+  #hurry = new Ending();
+  /** Aborts when a renewal that is sent from now on is confirmed. */
+  #renewed = new Ending();
+  /** When the holders of a lost session have had time to stop, by `performance.now()`. */
+  #stoppedAt = 0;
 
   /** @internal */
   constructor(
     private readonly owner: Sessions,
+    id: number,
     /** @internal */
     readonly lease: Lease,
   ) {
-    this.id = lease.state.session;
+    this.id = id;
+    this.serials = new Serials(id, (...args) => this.#raise(...args), owner.unsettled);
     keepCurrent(this.signal, () => this.isAlive);
-    this.#watch();
-    const cover = () => lease.loss ?? owner.standby.cover(lease.state);
-    cover();
-    lease.keep(owner.http, 1 / 3, this.signal, cover).catch((it: Error) => this.#end(it.message));
   }
 
-  /** Aborts when the session has ended, or may have. */
+  /** Aborts when the session has ended, or may have. Its `reason` tells why. */
   get signal(): AbortSignal {
     return this.#ending.signal;
   }
 
   /** Whether the cluster still has it. */
   get isAlive(): boolean {
-    const { loss } = this.lease;
-    if (loss) this.#end(loss);
-    return !loss;
-  }
-
-  /** @internal */
-  get isOverdue(): boolean {
-    return !this.isAlive && this.lease.loss === LOSSES.overdue;
-  }
-
-  /**
-   * @internal Ends the session after so many milliseconds, whether or not it is renewed. It first
-   * calls `release`, because the history counts a lock that ends with its session as lost.
-   */
-  limit(ms: number, release?: () => Promise<unknown>): void {
-    this.#release = release;
-    if (this.isAlive) this.lease.limit(ms);
-    this.#watch();
+    if (!this.#isOver) this.owner.standby.catchUp();
+    if (!this.#isOver && this.lease.leftMs <= 0) {
+      const { message } = this.failure ?? this.owner.transport.nodes.failure;
+      this.lose(`no renewal was confirmed in time (${message})`);
+    }
+    return !this.#isOver;
   }
 
   /** Ends the session, which deletes its keys and releases its locks. */
   async close(): Promise<void> {
     this.#end('it was closed');
     clearTimeout(this.#timer);
-    try {
-      await this.owner.http.send({ method: 'DELETE', path: `/v1/sessions/${this.id}` });
-    } catch (error) {
-      if (!(error instanceof WarlockError && ['NOSESSION', 'closed'].includes(error.code))) {
-        throw error;
-      }
-    } finally {
-      this.owner.forget(this);
-    }
+    await this.owner.closeOnCluster(this.serials).finally(() => this.owner.forget(this));
   }
 
-  #watch(): void {
+  /** @internal */
+  start(): void {
+    this.check();
+    // Nobody may rely on a session that nothing renews.
+    this.#keep().catch((error: unknown) => this.lose(`its renewals have failed: ${String(error)}`));
+  }
+
+  /** @internal Sets whether the session keeps Node from exiting. */
+  keepProgram(isKept: boolean): void {
+    this.#keepsProgram = isKept;
+    const timer = this.#timer as { ref?(): void; unref?(): void } | undefined;
+    if (isKept && !this.#isOver) timer?.ref?.();
+    else timer?.unref?.();
+  }
+
+  /** @internal Reads the clock now, and again when something is due. */
+  check(): void {
+    const dueMs = this.observer?.check() ?? Infinity;
     if (!this.isAlive) return;
     clearTimeout(this.#timer);
-    const start = this.lease.state.isForLocks ? inBackground : setTimeout;
-    this.#timer = start(() => this.#watch(), Math.min(this.lease.leftMs, LOOK_MS));
+    const startTimer = this.#keepsProgram ? setTimeout : inBackground;
+    this.#timer = startTimer(() => this.check(), Math.min(this.lease.leftMs, dueMs, CHECK_MS));
+  }
+
+  /** @internal Takes an event of any stream, also of one that lags behind another. */
+  receive(event: SessionEvent): void {
+    if (this.#isOver) return;
+    if (event.kind !== 'over') return this.observer?.onEvent(event);
+    this.lose(event.cause === 'session-expired' ? 'it has expired' : 'somebody else has closed it');
+  }
+
+  /** @internal Has the stream report the changes that replies report, because one was missed. */
+  watchAll(): void {
+    if (this.#omitsOwn) this.#hurry.abort();
+    this.#omitsOwn = false;
+  }
+
+  /** @internal Waits for up to `ms` until the stream has brought all changes so far. */
+  async catchUp(ms: number): Promise<void> {
+    this.#hurry.abort();
+    await pause(ms, this.#renewed);
+  }
+
+  /** @internal Ends the session here, and on the cluster once its holders have had time to stop. */
+  lose(reason: string): void {
+    if (this.#isOver) return;
+    const graceMs = this.lease.ttl - this.lease.trustedMs;
+    this.#stoppedAt = performance.now() + graceMs;
+    this.#end(reason);
+    this.#timer = inBackground(() => void this.close().catch(() => undefined), graceMs);
   }
 
   #end(reason: string): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.lease.end(LOSSES.ended);
+    this.serials.isUsable = false;
+    this.lease.end();
     clearTimeout(this.#timer);
-    // After its longest hold, the holder has as long to stop as before an expiry.
-    const leave = async () => {
-      if (reason !== LOSSES.overdue) return this.owner.forget(this);
-      await this.#release?.().catch(() => undefined);
-      await this.close().catch(() => undefined);
-    };
-    this.#timer = inBackground(() => void leave(), this.lease.state.ttl * (1 - TRUSTED_SHARE));
+    this.#current?.stream.close();
+    this.#hurry.abort();
+    this.#renewed.abort();
     this.#ending.abort(new WarlockError('lost', `the session is over: ${reason}`));
   }
-}
 
-/** No timer has run yet when work that has blocked the event loop looks at a signal. */
-export function keepCurrent(signal: AbortSignal, lasts: () => boolean): void {
-  const throwIfAborted = () => {
-    if (!lasts()) throw signal.reason;
-  };
-  Object.defineProperties(signal, {
-    aborted: { get: () => !lasts() },
-    throwIfAborted: { value: throwIfAborted },
-  });
-}
+  async #keep(): Promise<void> {
+    const { lease, signal } = this;
+    while (this.isAlive) {
+      const dueMs = lease.leftMs - lease.trustedMs + lease.ttl / 3;
+      if (this.#current && !this.#hurry.aborted && dueMs > 0) {
+        await pause(Math.min(dueMs, 4 * CHECK_MS), this.#hurry, true);
+        continue;
+      }
+      const [renewed, isNew] = [this.#renewed, !this.#current];
+      [this.#hurry, this.#renewed] = [new Ending(), new Ending()];
+      try {
+        this.owner.standby.cover(this);
+        await this.#renew();
+        this.owner.standby.cover(this);
+        this.check();
+      } catch (error) {
+        if (!(error instanceof WarlockError)) throw error;
+        if (hasCode(error, 'NOSESSION')) this.lose('the cluster no longer has it');
+        if (hasCode(error, 'NOPERM')) this.lose(error.message);
+        // A new password may still be on its way to the file.
+        await pause(lease.ttl / 16, signal, true);
+      }
+      renewed.abort();
+      if (isNew) await pause(RECONNECT_PAUSE_MS, signal, true);
+    }
+  }
 
-/** Refuses a time in seconds or with a unit, which other interfaces of Warlock take. */
-export function checkTime(name: string, ms: number, least: number): void {
-  if (!Number.isInteger(ms) || ms < least || ms >= 2 ** 31) {
-    throw new RangeError(`${name} is a whole number of milliseconds, from ${least} to 24 days`);
+  /** A silent stream stays open while others are tried. The first one that answers is kept. */
+  async #renew(): Promise<void> {
+    const { transport } = this.owner;
+    const [old, omitsOwn] = [this.#current, this.#omitsOwn];
+    let reusable = old?.omitsOwn === omitsOwn ? old : undefined;
+    const closed = new Set<Stream>();
+    const watch = (endpoint: Endpoint) => {
+      const stream = transport.watch(endpoint, {
+        session: this.id,
+        omitsOwn,
+        onEvent: (event) => this.receive(event),
+        onClose: () => {
+          closed.add(stream);
+          this.#drop(stream);
+        },
+      });
+      return stream;
+    };
+    const attempt = async (endpoint: Endpoint, over: Signal) => {
+      const stream = reusable?.endpoint === endpoint ? reusable.stream : watch(endpoint);
+      if (stream === reusable?.stream) reusable = undefined;
+      const [sentAt, { lowest }] = [now(), this.serials];
+      const undo = onAbort([over], () => this.#drop(stream));
+      try {
+        const logTime = await stream.renew(lowest > 1 ? lowest : 0);
+        if (over.aborted || this.#isOver) return this.#drop(stream);
+        this.lease.renew(sentAt);
+        [this.sample, this.failure] = [{ logTime, sentAt }, undefined];
+        if (this.#current?.stream !== stream) this.#current?.stream.close();
+        this.#current = closed.has(stream) ? undefined : { endpoint, stream, omitsOwn };
+      } catch (error) {
+        if (!over.aborted && error instanceof WarlockError) this.failure = error;
+        this.#drop(stream);
+        throw error;
+      } finally {
+        undo();
+      }
+    };
+    const hedgeMs = Math.min(transport.hedgeMs, this.lease.ttl / 8);
+    const limits = { hedgeMs, repeatMs: hedgeMs, timeoutMs: Infinity, signal: this.signal };
+    await transport.nodes.race(attempt, { ...limits, first: old?.endpoint, isBackground: true });
+  }
+
+  #drop(stream: Stream): void {
+    stream.close();
+    if (this.#current?.stream !== stream) return;
+    this.#current = undefined;
+    this.#hurry.abort();
+  }
+
+  /** A lost session must not be renewed, so it is closed instead. */
+  async #raise(lowest: number, deadline: number): Promise<void> {
+    if (this.isAlive) return this.owner.raiseOnCluster(this.id, lowest, deadline);
+    await pause(Math.min(this.#stoppedAt, deadline) - performance.now(), this.owner.closing);
+    if (deadline < this.#stoppedAt) throw this.owner.transport.nodes.failure;
+    await this.owner.closeOnCluster(this.serials, deadline);
   }
 }

@@ -1,41 +1,45 @@
-/** In Node, a thread renews the sessions for which the program's event loop is too late. */
+/**
+ * In Node, a thread renews the sessions for which the program's event loop is too late.
+ *
+ * The thread's program is made of the source of a few functions, so it needs no file and works in a
+ * bundle. These functions may use only their parameters and globals.
+ */
 
-import type { Reading } from './credentials.js';
-import type { Http, Login } from './http.js';
-import type { LeaseState, Listing } from './lease.js';
+import { systemClock } from './clock.js';
+import { extendLease } from './lease.js';
+import { identityOf } from './login.js';
+import { decodeResp } from './resp/decoder.js';
+import type { Session } from './session.js';
+import { runStandby, type Order, type Report } from './standby-thread.js';
 import { builtin, nodeProcess, type Port, type Thread } from './system.js';
-
-/** Not a literal in `new URL`, which bundlers would take for a worker of the page. */
-const PROGRAM = ['.', 'standby-thread.js'].join('/');
-
-/** What the thread is told when a lease begins or is renewed. */
-export interface Order {
-  lease: LeaseState;
-  urls: string[];
-  cluster: string | undefined;
-  hedgeMs: number;
-  login: Login;
-  reading: Reading | undefined;
-}
+import type { Transport } from './transport.js';
+import { socketOptions } from './urls.js';
 
 export class Standby {
   #thread: Thread | undefined;
-  #listings: Port | undefined;
+  #reports: Port | undefined;
+  readonly #sessions = new Map<number, Session>();
   #hasFailed = false;
 
-  constructor(private readonly http: Http) {}
+  constructor(private readonly transport: Transport) {}
 
-  cover(lease: LeaseState): void {
-    if (!nodeProcess || this.#hasFailed) return;
-    const { nodes, cluster, hedgeMs, login, credentials } = this.http;
+  /** Tells the thread of a session, and of the current addresses and login. */
+  cover(session: Session): void {
+    if (!nodeProcess || this.#hasFailed || !session.isAlive) return;
+    const { nodes, cluster = '', hedgeMs, credentials } = this.transport;
+    const { cell, ttl, trustedMs } = session.lease;
     const order: Order = {
-      lease,
-      urls: nodes.all,
+      lease: { session: session.id, cell, ttl, trustedMs },
+      targets: nodes.resolved.map((it) => ({ url: it.url, socket: socketOptions(it) })),
       cluster,
-      hedgeMs,
-      login,
-      reading: credentials?.reading,
+      hedgeMs: Math.min(hedgeMs, ttl / 8),
+      identity: credentials.current,
+      files: { login: credentials.login, paths: credentials.paths, texts: credentials.texts },
     };
+    if (!this.#sessions.has(session.id)) {
+      this.#sessions.set(session.id, session);
+      session.signal.addEventListener('abort', () => this.#sessions.delete(session.id));
+    }
     try {
       (this.#thread ??= this.#start()).postMessage(order);
     } catch (error) {
@@ -43,34 +47,42 @@ export class Standby {
     }
   }
 
-  /** The next listing that the thread has made after a renewal. It needs no event loop. */
-  takeListing(): Listing | undefined {
-    const received =
-      this.#listings && builtin('worker_threads').receiveMessageOnPort(this.#listings);
-    return received?.message as Listing | undefined;
+  /** Passes on what the thread has heard of the sessions. This needs no event loop. */
+  catchUp(): void {
+    while (this.#reports) {
+      const received = builtin('worker_threads').receiveMessageOnPort(this.#reports);
+      if (!received) return;
+      const { session, message } = received.message as Report;
+      const found = this.#sessions.get(session);
+      if (message === undefined) found?.lose('the cluster no longer has it');
+      else found?.receive(this.transport.parseEvent(message));
+    }
   }
 
   stop(): void {
     void this.#thread?.terminate();
-    this.#thread = undefined;
+    this.#thread = this.#reports = undefined;
   }
 
   #start(): Thread {
     const threads = builtin('worker_threads');
     const { port1, port2 } = new threads.MessageChannel();
-    const options = { execArgv: [], workerData: port2, transferList: [port2] };
-    const thread = new threads.Worker(new URL(PROGRAM, import.meta.url), options);
-    this.#listings = port1;
+    const helpers = [systemClock, extendLease, identityOf, decodeResp].map(String).join(', ');
+    const source = `(${String(runStandby)})(process, ${helpers})`;
+    const options = { eval: true, execArgv: [], workerData: port2, transferList: [port2] };
+    const thread = new threads.Worker(source, options);
+    this.#reports = port1;
     thread.on('error', (error) => this.#fail(error));
     thread.unref();
     return thread;
   }
 
+  /** The event loop goes on renewing, and a lease that it misses is reported as lost. */
   #fail(error: unknown): void {
     this.#hasFailed = true;
     nodeProcess?.emitWarning(
       'warlock-web cannot run its thread, so work that blocks the event loop can lose a lock. ' +
-        `In a bundle, mark the package as external. The cause is ${String(error)}`,
+        `Allow worker threads, and compile the package for ES2022 or newer: ${String(error)}`,
     );
   }
 }

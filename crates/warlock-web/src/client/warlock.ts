@@ -1,27 +1,28 @@
 /** The client. */
 
-import { Objects, type ObjectsOptions } from '../objects/objects.js';
-import { checkOptions, pause, utf8 } from '../util.js';
-import { isRead } from './commands.js';
-import { Credentials, type LoginFiles } from './credentials.js';
+import type { Objects, ObjectsOptions } from '../objects/objects.js';
+import { checkOptions, utf8, within } from '../util.js';
+import { Calls } from './calls.js';
+import { Catalog } from './catalog.js';
+import { checkTime } from './clock.js';
+import { Credentials } from './credentials.js';
+import { Dispatcher } from './dispatcher.js';
 import { Election } from './election.js';
-import { WarlockError, type Problem } from './error.js';
-import { LockEvents } from './events.js';
+import { hasCode, WarlockError } from './error.js';
 import { Feed, type FeedOptions } from './feed.js';
-import { Http, type Login } from './http.js';
-import { Ledgers } from './ledger.js';
+import type { Http } from './http/http.js';
+import type { HttpTransport } from './http/transport.js';
+import { LockSessions } from './lock-session.js';
 import { Lock, type Locker, type LockOptions } from './lock.js';
+import type { Login, LoginFiles } from './login.js';
 import { Nodes } from './nodes.js';
-import { Pipeline } from './pipeline.js';
 import { Section } from './section.js';
-import { checkTime, Session, Sessions, type SessionOptions } from './session.js';
-import { decode, encode, type Reply, type Word } from './words.js';
-
-/** How often the client asks for the gateways of the cluster, if it learns them. */
-const DISCOVERY_MS = 2000;
-
-/** How long a page that has been here before waits for a node, before it goes on without one. */
-const OFFLINE_START_MS = 500;
+import { Session, type SessionOptions } from './session.js';
+import { Sessions } from './sessions.js';
+import { nodeProcess } from './system.js';
+import type { Transport } from './transport.js';
+import { isResp } from './urls.js';
+import { toCommand, type Reply, type Word } from './values.js';
 
 const CLOSE_MS = 1000;
 
@@ -31,8 +32,8 @@ export interface Options extends Login, LoginFiles, ObjectsOptions {
   /** Milliseconds without an answer after which another node is asked too. The default is 1,000. */
   hedge?: number;
   /**
-   * Whether to learn the other gateways from the given ones. It is on by default if none is given.
-   * A browser remembers them for the next visit. Turn it off behind a proxy.
+   * Whether to learn the other nodes from the given ones. It is on by default, except in a page
+   * that gives URLs. A browser remembers the nodes for the next visit. Turn it off behind a proxy.
    */
   discover?: boolean;
 }
@@ -49,7 +50,8 @@ export interface SetOptions {
 }
 
 /**
- * Connects to a cluster through its gateways. A page that a gateway serves needs no URL.
+ * Connects to a cluster: in Node to its client ports, as `redis://` or `rediss://`, and otherwise
+ * to its gateways. A page that a gateway serves needs no URL.
  *
  * It fails if the login is refused or no node answers. A page that has connected before starts
  * without a node too, so that its shared objects work offline.
@@ -65,37 +67,31 @@ export function connect(
 }
 
 /**
- * Every write is executed once, however often a failure makes the client repeat it. Writes use
- * sessions for that, so the user needs the session commands of `@lock`.
+ * Every write is executed once, however often a failure makes the client repeat it. Writes use a
+ * session for that, so the user needs the session commands of `@lock`.
  *
  * Commands on data are executed in the order of their calls, also if those are not awaited. Calls
- * that are made together share one request and one round of the log. A call has at most 8 MiB of
- * JSON, in which bytes take a third more.
+ * that are made together share one request and one round of the log. Through a gateway, a call
+ * has at most 8 MiB of JSON, in which bytes take a third more.
  */
 export class Warlock {
-  /** Shared sets and counters. */
-  readonly objects: Objects;
   /** @internal For writes that are repeated without a time limit. */
-  readonly patient: Pipeline;
-  readonly #calls: Pipeline;
+  readonly patient: Calls;
+  readonly #calls: Calls;
   readonly #sessions: Sessions;
   readonly #locker: Locker;
-  #prefix = '';
 
   private constructor(
-    /** @internal */
-    readonly http: Http,
-    /** The name under which a browser remembers this cluster and user. */
-    private readonly place: string | undefined,
-    options: Options,
+    private readonly transport: Transport,
+    /** The transport again, if it is that to gateways. */
+    private readonly gateways?: HttpTransport,
   ) {
-    this.patient = new Pipeline(http, Infinity);
-    this.#calls = new Pipeline(http);
-    this.#sessions = new Sessions(http);
-    const events = new LockEvents(http, () => this.#prefix);
-    const requests = new Pipeline(http, http.timeoutMs, false);
-    this.#locker = { ledgers: new Ledgers(this.#sessions, events, requests), calls: this.#calls };
-    this.objects = new Objects(http, place, options);
+    const dispatcher = new Dispatcher(transport);
+    const [sessions, catalog] = [new Sessions(dispatcher), new Catalog(dispatcher)];
+    this.patient = new Calls(dispatcher, sessions, catalog, Infinity);
+    this.#calls = new Calls(dispatcher, sessions, catalog, transport.timeoutMs);
+    this.#sessions = sessions;
+    this.#locker = { locks: new LockSessions(sessions), calls: this.#calls, catalog };
   }
 
   /** @internal */
@@ -103,41 +99,56 @@ export class Warlock {
     const ofObjects = 'group iceServers storage period';
     const ofLogin = 'user password token credentials ca';
     checkOptions('connect', options, `${ofLogin} timeout hedge discover ${ofObjects}`);
-    const { timeout = 10_000, hedge = 1000, discover = urls === undefined } = options;
+    const { timeout = 10_000, hedge = 1000 } = options;
+    const { discover = urls === undefined || nodeProcess !== undefined } = options;
     if (timeout !== Infinity) checkTime('timeout', timeout, 1);
     checkTime('hedge', hedge, 1);
     const own = typeof location === 'undefined' ? [] : [location.origin];
-    const credentials = Credentials.read(options);
-    const needsTls = credentials?.current().pems !== undefined;
+    const credentials = new Credentials(options);
+    const needsTls = credentials.current.pems !== undefined;
     const nodes = new Nodes(typeof urls === 'string' ? urls.split(',') : (urls ?? own), needsTls);
-    // Whose a token is would be unknown offline.
-    const user = options.token === undefined ? (options.user ?? 'default') : undefined;
-    const { storage = user && `${user} ${[...nodes.given].sort().join(' ')}` } = options;
-    const place = storage ? `warlock ${storage}` : undefined;
-    const http = new Http(nodes, options, timeout, hedge, credentials);
-    // Until it has a session, a page goes on with whichever cluster serves its origin.
-    http.keepsToCluster = urls !== undefined;
-    const warlock = new Warlock(http, place, options);
-    await warlock.#start(discover);
+    const settings = { nodes, credentials, timeoutMs: timeout, hedgeMs: hedge, discover };
+    let warlock: Warlock;
+    if (isResp(nodes.first)) {
+      const { RespTransport } = await import('./resp/transport.js');
+      warlock = new Warlock(new RespTransport(settings));
+    } else {
+      const { HttpTransport } = await import('./http/transport.js');
+      const gateways = new HttpTransport(settings, options);
+      // Until it has a session, a page goes on with whichever cluster serves its origin.
+      if (urls !== undefined) gateways.keepToCluster();
+      warlock = new Warlock(gateways, gateways);
+    }
+    await warlock.transport.start();
     return warlock;
+  }
+
+  /** Shared sets and counters. They need a gateway. */
+  get objects(): Objects {
+    return this.#needGateways().objects;
+  }
+
+  /** @internal */
+  get http(): Http {
+    return this.#needGateways().http;
   }
 
   /** How the keys, locks and channels of this page must begin, if it belongs to an app. */
   get prefix(): string {
-    return this.#prefix;
+    return this.gateways?.prefix ?? '';
   }
 
   /** The value of a key as text, or null. */
   async get(key: string): Promise<string | null> {
-    const value = await this.read('GET', key);
+    const value = await this.#get(key);
     if (value instanceof Uint8Array) throw new TypeError(`${key} is not UTF-8: use getBytes()`);
-    return value as string | null;
+    return value;
   }
 
   /** The value of a key as bytes, or null. */
   async getBytes(key: string): Promise<Uint8Array | null> {
-    const value = await this.read('GET', key);
-    return typeof value === 'string' ? utf8(value) : (value as Uint8Array | null);
+    const value = await this.#get(key);
+    return typeof value === 'string' ? utf8(value) : value;
   }
 
   /** Returns whether the key was written, which only a condition prevents. */
@@ -148,40 +159,39 @@ export class Warlock {
     } else if (options.session && (options.ttl ?? !(options.session instanceof Session))) {
       throw new TypeError('session takes the result of session(), and excludes ttl');
     }
-    const words = ['SET', key, value];
-    if (options.ttl !== undefined) words.push('PX', options.ttl);
-    if (options.session) words.push('SESSION', options.session.id);
-    if (options.ifAbsent) words.push('NX');
+    const args = ['SET', key, value];
+    if (options.ttl !== undefined) args.push('PX', options.ttl);
+    if (options.session) args.push('SESSION', options.session.id);
+    if (options.ifAbsent) args.push('NX');
     // An undefined value is refused, rather than taken for no condition.
-    if ('ifEquals' in options) words.push('IFEQ', options.ifEquals!);
-    return (await this.command(...words)) !== null;
+    if ('ifEquals' in options) args.push('IFEQ', options.ifEquals!);
+    return (await this.#write(args)) !== null;
   }
 
   /** Returns whether the key existed. */
   async delete(key: string): Promise<boolean> {
-    return (await this.command('DEL', key)) === 1;
+    return (await this.#write(['DEL', key])) === 1;
   }
 
   /** Every key with the prefix that exists throughout, in no order. */
   async *keys(prefix = ''): AsyncGenerator<string | Uint8Array> {
-    const query = new URLSearchParams({ prefix });
     await this.#calls.drained();
-    for (;;) {
-      const page = await this.http.send({
-        method: 'GET',
-        path: `/v1/keys?${query}`,
-        isHarmless: true,
-      });
-      yield* decode(page['keys']) as (string | Uint8Array)[];
-      if (typeof page['cursor'] !== 'string') return;
-      query.set('cursor', page['cursor']);
-    }
+    let cursor: string | undefined;
+    do {
+      const page = await this.transport.listKeys(prefix, cursor);
+      yield* page.keys;
+      cursor = page.cursor;
+    } while (cursor !== undefined);
   }
 
   /** Executes any command on data exactly once. A blocking command does not wait. */
-  async command(...words: Word[]): Promise<Reply> {
-    const command = encode(words.flat());
-    return decode((await this.#calls.send(command, isRead(command) ? 'read' : 'write'))['result']);
+  async command(...args: Word[]): Promise<Reply> {
+    return this.#calls.command(toCommand(args.flat())).catch((error: unknown) => {
+      if (!(error instanceof WarlockError && error.code === 'ERR')) throw error;
+      if (error.outcome !== 'not-executed') throw error;
+      const detail = `${error.detail} (a command that is not about data needs read())`;
+      throw new WarlockError(error.code, detail, error.outcome, error.status);
+    });
   }
 
   /** Executes commands as one step, exactly once. It throws if one fails, but the others run. */
@@ -189,35 +199,33 @@ export class Warlock {
     if (!Array.isArray(commands) || !commands.every(Array.isArray)) {
       throw new TypeError("transaction() takes a list of commands, such as [['INCR', 'a']]");
     }
-    return decode((await this.#calls.send(commands.map(encode), 'write'))['results']) as Reply[];
+    const replies = await this.#calls.transaction(commands.map(toCommand));
+    const failure = replies.find((it) => it instanceof WarlockError);
+    if (failure) throw failure;
+    return replies;
   }
 
   /**
    * Sends a command that changes nothing, and so may be sent twice. Later calls do not wait for one
    * that blocks or is not about data.
    */
-  async read(...words: Word[]): Promise<Reply> {
-    if (isRead(words.flat())) return this.command(...words);
-    await this.#calls.drained();
-    const request = { method: 'POST', path: '/v1/command', isHarmless: true };
-    const { result, error } = await this.http.send({ ...request, body: encode(words.flat()) });
-    if (error) throw WarlockError.of(error as Problem, 'executed');
-    return decode(result);
+  async read(...args: Word[]): Promise<Reply> {
+    return this.#calls.read(toCommand(args.flat()));
   }
 
   /** Opens a session, which renews itself until it is closed or lost. */
   async session(options: SessionOptions = {}): Promise<Session> {
     checkOptions('session', options, 'ttl name');
-    return this.#sessions.open(options);
+    const session = await this.#sessions.open(options);
+    session.start();
+    return session;
   }
 
   /**
    * Waits for a lock, without a limit unless the options have one.
    *
-   * A waiter keeps its queue position when its node fails. It learns of its grant over a WebSocket.
-   * Without one, or without the right to the channels `__session__:*`, the client polls for all its
-   * waiters every 2 to 250 ms. Locks with the same `ttl` share a session, unless they have
-   * `maxHold`.
+   * A waiter keeps its queue position when its node fails, and queues again if its session is lost.
+   * Locks with the same `ttl` share a session, whose stream tells of grants and losses.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     checkOptions('lock', options, 'wait ttl shared permits also maxHold signal');
@@ -232,12 +240,12 @@ export class Warlock {
 
   /**
    * Runs `work` under a lock, and then commits the writes that it has collected together with the
-   * release. If `work` throws or the lock is `lost`, nothing is written. The `outcome` of any other
-   * error tells what became of the writes.
+   * release. If `work` throws, a write fails or the lock is `lost`, nothing is written. The
+   * `outcome` of an error tells what became of the writes.
    */
   section<T>(name: string, work: (section: Section) => Promise<T> | T, options?: LockOptions) {
     return this.#hold('section', name, work, options, async (lock) => {
-      const section = new Section(lock, (...words) => this.read(...words));
+      const section = new Section(lock, this.#locker.catalog, { ...options });
       const result = finished(await work(section));
       await section.commit();
       return result;
@@ -249,8 +257,9 @@ export class Warlock {
     return this.#hold('withLock', name, work, options, async (lock) => {
       const result = finished(await work(lock));
       // The work was done under the lock, so a failed release must not make it look undone.
-      if (await lock.finish().catch(() => true)) return result;
-      throw new WarlockError('lost', `${name} was lost: ${lock.loss}`, 'executed');
+      const failure = await lock.release().catch((error: unknown) => error);
+      if (hasCode(failure, 'lost')) throw lock.lostError('executed');
+      return result;
     });
   }
 
@@ -275,7 +284,7 @@ export class Warlock {
    */
   async follow(feed: string, options: FeedOptions = {}): Promise<Feed> {
     checkOptions('follow', options, 'after events signal');
-    return Feed.open(this.http, feed, options);
+    return Feed.open(this.transport, feed, options);
   }
 
   /**
@@ -283,62 +292,29 @@ export class Warlock {
    * the changes of shared objects are saved. If some are lost, it ends everything and then fails.
    */
   async close(): Promise<void> {
-    const saving = this.objects.save();
+    const saving = this.gateways?.objects.save();
     await (saving ? saving.finally(() => this.#end()) : this.#end());
   }
 
   async #end(): Promise<void> {
-    const lanes = [this.#calls, this.patient].map((it) => it.close(CLOSE_MS));
-    const closed = Promise.all([this.#sessions.close(), ...lanes]);
+    const { hedgeMs, timeoutMs, closing } = this.transport;
     // Long enough to leave a node that hangs.
-    const limitMs = CLOSE_MS + Math.min(2 * this.http.hedgeMs, this.http.timeoutMs);
-    await Promise.race([closed, pause(limitMs, this.http.closing.signal)]);
-    this.http.closing.abort();
+    await within(CLOSE_MS + Math.min(2 * hedgeMs, timeoutMs), this.#sessions.close());
+    closing.abort();
   }
 
-  async #start(discover: boolean): Promise<void> {
-    const known = this.#storage((storage, place) => storage.getItem(place));
-    const gateways = this.#storage((storage, place) => storage.getItem(`${place} gateways`));
-    if (discover && gateways) this.http.nodes.learn(gateways.split(' '));
-    const timeoutMs = typeof known === 'string' ? OFFLINE_START_MS : this.http.timeoutMs;
-    try {
-      await this.#greet(discover, timeoutMs);
-    } catch (error) {
-      if (typeof known !== 'string' || (error as WarlockError).isPermanent) throw error;
-      this.#prefix = known;
-    }
-    if (discover) void this.#discover();
+  #get(key: string): Promise<string | Uint8Array | null> {
+    const value = this.#calls.command(toCommand(['GET', key]), undefined, true);
+    return value as Promise<string | Uint8Array | null>;
   }
 
-  async #greet(discover: boolean, timeoutMs: number): Promise<void> {
-    const request = discover
-      ? { method: 'GET', path: '/v1/nodes' }
-      : { method: 'POST', path: '/v1/command', body: ['PING'] };
-    const { gateways, prefix } = await this.http.send({ ...request, timeoutMs, isHarmless: true });
-    this.http.nodes.learn((gateways as string[] | undefined) ?? []);
-    this.#prefix = (prefix as string | undefined) ?? '';
-    this.#storage((storage, place) => {
-      storage.setItem(place, this.#prefix);
-      if (discover) storage.setItem(`${place} gateways`, this.http.nodes.all.join(' '));
-    });
+  #write(args: Word[]): Promise<Reply> {
+    return this.#calls.command(toCommand(args.flat()), undefined, false);
   }
 
-  async #discover(): Promise<void> {
-    const { signal } = this.http.closing;
-    while (await pause(DISCOVERY_MS, signal).then(() => !signal.aborted)) {
-      await this.#greet(true, this.http.timeoutMs).catch(() => undefined);
-    }
-  }
-
-  /** A browser may forbid its storage. */
-  #storage<T>(use: (storage: Storage, place: string) => T): T | undefined {
-    try {
-      return this.place && typeof document !== 'undefined'
-        ? use(localStorage, this.place)
-        : undefined;
-    } catch {
-      return undefined;
-    }
+  #needGateways(): HttpTransport {
+    if (this.gateways) return this.gateways;
+    throw new TypeError('shared objects, documents and apps need the http:// URL of a gateway');
   }
 }
 

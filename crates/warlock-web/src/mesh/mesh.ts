@@ -1,8 +1,8 @@
 /** Links this tab to the others that name the same topic. The gateway only introduces them. */
 
 import type { WarlockError } from '../client/error.js';
-import type { Http } from '../client/http.js';
-import { Socket } from '../client/socket.js';
+import type { Http } from '../client/http/http.js';
+import { Socket } from '../client/http/socket.js';
 import { isRecord, randomId } from '../util.js';
 import { Link, type LinkEvents, type Signal } from './link.js';
 

@@ -1,7 +1,7 @@
 /** The shared objects of one client, and the choice of who talks to the store for them. */
 
 import { closedError, WarlockError } from '../client/error.js';
-import type { Http } from '../client/http.js';
+import type { Http } from '../client/http/http.js';
 import { Mesh } from '../mesh/mesh.js';
 import { Deferred, isText, onAbort, pause, randomId } from '../util.js';
 import { Copy, type Surroundings } from './copy.js';

@@ -1,8 +1,8 @@
 /** The connection of a tab to `/v1/objects`. */
 
 import { WarlockError } from '../client/error.js';
-import type { Http } from '../client/http.js';
-import { Socket } from '../client/socket.js';
+import type { Http } from '../client/http/http.js';
+import { Socket } from '../client/http/socket.js';
 import { firstBatch, type FromStore, type Update, type Welcome } from './protocol.js';
 import type { Shared } from './shared.js';
 import type { Upstream } from './source.js';

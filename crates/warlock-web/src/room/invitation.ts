@@ -1,6 +1,6 @@
 /** The link of a room, and the keys that follow from its secret. No server gets the fragment. */
 
-import { fromBase64, toBase64, urlSafe } from '../client/words.js';
+import { fromBase64, toBase64, urlSafe } from '../base64.js';
 import { concat, hex, utf8 } from '../util.js';
 
 type Bytes = Uint8Array<ArrayBuffer>;

@@ -1,7 +1,9 @@
 /** One tab of a room. It connects the core in its worker with the links and the application. */
 
+import { Credentials } from '../client/credentials.js';
 import { WarlockError } from '../client/error.js';
-import { Http, type Login } from '../client/http.js';
+import { Http } from '../client/http/http.js';
+import type { Login } from '../client/login.js';
 import { Nodes } from '../client/nodes.js';
 import { checkOptions, Deferred, Listeners, pause, randomId } from '../util.js';
 import type { Input, Output, View } from './engine.js';
@@ -199,12 +201,8 @@ export class Room {
     new RTCPeerConnection({ iceServers: options.iceServers ?? [] }).close();
     const [keys, module] = await Promise.all([keysOf(invitation.secret), compile()]);
     const nodes = new Nodes(invitation.urls ?? [location.origin]);
-    const http = new Http(nodes, { user, password, token }, timeout, HEDGE_MS);
-    const { gateways, prefix } = await http.send({
-      method: 'GET',
-      path: '/v1/nodes',
-      isHarmless: true,
-    });
+    const http = new Http(nodes, new Credentials({ user, password, token }), timeout, HEDGE_MS);
+    const { gateways, prefix } = await http.read({ method: 'GET', path: '/v1/nodes' });
     if (!invitation.urls) nodes.learn(gateways as string[]);
     const room = new Room(http, prefix as string, invitation, keys, options);
     room.#worker.postMessage({ kind: 'start', peer: room.#own, voters, module });

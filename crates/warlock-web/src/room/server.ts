@@ -1,7 +1,7 @@
 /** The link to the voter that a `warlockd` runs for the room. */
 
 import { WarlockError } from '../client/error.js';
-import type { Http } from '../client/http.js';
+import type { Http } from '../client/http/http.js';
 import { concat, Deferred } from '../util.js';
 import type { LinkEvents } from './links.js';
 

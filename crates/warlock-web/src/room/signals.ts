@@ -1,9 +1,9 @@
 /** The messages by which the tabs of a room find each other. The gateway sees only their sizes. */
 
 import type { WarlockError } from '../client/error.js';
-import type { Http } from '../client/http.js';
-import { Socket } from '../client/socket.js';
-import { fromBase64, toBase64 } from '../client/words.js';
+import type { Http } from '../client/http/http.js';
+import { Socket } from '../client/http/socket.js';
+import { fromBase64, toBase64 } from '../base64.js';
 import type { Signal } from '../mesh/link.js';
 import { isRecord, utf8 } from '../util.js';
 import type { Cipher } from './invitation.js';

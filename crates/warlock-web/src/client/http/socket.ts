@@ -1,9 +1,11 @@
 /** A WebSocket that moves to another node when its own fails or falls silent. */
 
-import { onAbort, pause, type Signal } from '../util.js';
-import { closedError, WarlockError, type Problem } from './error.js';
+import { onAbort, pause, type Signal } from '../../util.js';
+import { closedError, WarlockError, type Problem } from '../error.js';
+import type { Endpoint } from '../nodes.js';
+import { nodeProcess, type Outgoing } from '../system.js';
 import type { Http } from './http.js';
-import { nodeProcess, pinnedTo } from './system.js';
+import { pinnedTo } from './request.js';
 
 /** Connections are cheap, so a second node is tried soon. */
 const CONNECT_HEDGE_MS = 100;
@@ -35,13 +37,25 @@ type Configurable = new (url: string | URL, protocols: unknown, options: object)
 export async function webSocketClass(
   { credentials }: Http,
   address?: string,
+  isBackground = false,
 ): Promise<typeof WebSocket> {
   if (!nodeProcess) return WebSocket;
   const name = 'ws';
-  const module: unknown = await import(/* @vite-ignore */ /* webpackIgnore: true */ name);
+  const module: unknown = await import(/* @vite-ignore */ /* webpackIgnore: true */ name).catch(
+    () => {
+      const detail = 'this needs the package ws: in a bundle, mark warlock-web as external';
+      throw new WarlockError('ERR', detail, 'not-executed', 400);
+    },
+  );
+  const finishRequest = (request: Outgoing) => {
+    if (isBackground) request.on('socket', (socket: { unref(): void }) => socket.unref());
+    request.end();
+  };
+  // Compression would use the thread pool.
+  const options = { ...pinnedTo(address), finishRequest, perMessageDeflate: false };
   return class extends (module as { default: Configurable }).default {
     constructor(url: string | URL, protocols?: string | string[]) {
-      super(url, protocols, { ...credentials?.current().pems, ...pinnedTo(address) });
+      super(url, protocols, { ...credentials.current.pems, ...options });
     }
   } as typeof WebSocket;
 }
@@ -82,11 +96,11 @@ export class Socket<Incoming> {
   async #run(): Promise<void> {
     const { signal } = this.#ending;
     for (let failures = 0; !signal.aborted; failures += 1) {
-      const began = Date.now();
+      const began = performance.now();
       const error = await this.#connect().catch((it: WarlockError) => it);
       if (signal.aborted) return;
       this.route.lost(error);
-      if (Date.now() - began > BACKOFF_MAX_MS && !error.isPermanent) failures = 0;
+      if (performance.now() - began > BACKOFF_MAX_MS && !error.isPermanent) failures = 0;
       if (failures > 1) await pause(Math.min(10 * 2 ** failures, BACKOFF_MAX_MS), signal);
     }
   }
@@ -97,7 +111,8 @@ export class Socket<Incoming> {
     const undo = onAbort([this.#ending.signal], () => connecting.abort());
     let refusal: WarlockError | undefined;
     void this.#diagnose(connecting.signal).then((error) => (refusal = error) && connecting.abort());
-    const attempt = async (url: string, over: Signal, address?: string) => {
+    const attempt = async (endpoint: Endpoint, over: Signal) => {
+      const { url, address } = endpoint;
       const Class = await webSocketClass(this.http, address);
       if (over.aborted) throw closedError();
       return new Promise<{ ended: Promise<WarlockError> }>((resolve, reject) => {
@@ -109,6 +124,7 @@ export class Socket<Incoming> {
           clearTimeout(timer);
           keep();
           discard(socket);
+          this.http.credentials.refreshIfOld(0);
           reject(new WarlockError('unreachable', `cannot open a WebSocket to ${url}`));
         };
         const timer = setTimeout(fail, CONNECT_MAX_MS);
@@ -118,7 +134,7 @@ export class Socket<Incoming> {
           if (this.#current) return fail();
           clearTimeout(timer);
           keep();
-          resolve({ ended: this.#serve(url, address, socket) });
+          resolve({ ended: this.#serve(endpoint, socket) });
         };
       });
     };
@@ -138,21 +154,22 @@ export class Socket<Incoming> {
   /** A browser hides why a handshake was refused. Resolves with a refusal of the login, if any. */
   async #diagnose(signal: AbortSignal): Promise<WarlockError | undefined> {
     while (await pause(DIAGNOSIS_MS, signal).then(() => !signal.aborted)) {
-      const ping = { method: 'POST', path: '/v1/command', body: ['PING'], isHarmless: true };
-      const error: unknown = await this.http.send({ ...ping, signal }).catch((it: unknown) => it);
+      const ping = { method: 'POST', path: '/v1/command', body: ['PING'] };
+      const error: unknown = await this.http.read({ ...ping, signal }).catch((it: unknown) => it);
       if (error instanceof WarlockError && error.isPermanent) return error;
     }
     return undefined;
   }
 
-  #serve(url: string, address: string | undefined, socket: WebSocket): Promise<WarlockError> {
+  #serve(endpoint: Endpoint, socket: WebSocket): Promise<WarlockError> {
+    const { url } = endpoint;
     return new Promise((resolve) => {
       let missed = 0;
       const drop = (error: WarlockError) => {
         clearInterval(timer);
         discard(socket);
         this.#current = undefined;
-        if (error.code !== 'restarted' && !error.isPermanent) this.http.nodes.demote(url, address);
+        if (error.code !== 'restarted' && !error.isPermanent) this.http.nodes.demote(endpoint);
         resolve(error);
       };
       // It counts pings and not time, because a browser may have held this page up.
@@ -180,7 +197,7 @@ export class Socket<Incoming> {
   }
 }
 
-function discard(socket: WebSocket): void {
+export function discard(socket: WebSocket): void {
   socket.onopen = socket.onmessage = socket.onclose = null;
   socket.onerror = () => undefined;
   // Node would wait half a minute for a dead peer, and keep the process alive meanwhile.

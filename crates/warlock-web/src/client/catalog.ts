@@ -1,0 +1,41 @@
+/** What the cluster tells about commands. */
+
+import type { Dispatcher } from './dispatcher.js';
+import { hasCode } from './error.js';
+import { toText, type Command } from './values.js';
+
+export class Catalog {
+  #reads: Set<string> | undefined;
+  #loading: Promise<void> | undefined;
+
+  constructor(private readonly dispatcher: Dispatcher) {}
+
+  get isLoaded(): boolean {
+    return this.#reads !== undefined;
+  }
+
+  /** Fetches the names of the commands that only read. Without the right to them, none counts. */
+  load(deadline?: number): Promise<void> {
+    return (this.#loading ??= this.dispatcher.read(['LOCK.READCOMMANDS'], { deadline }).then(
+      (names) => void (this.#reads = new Set(names as string[])),
+      (error: unknown) => {
+        if (hasCode(error, 'NOPERM')) return void (this.#reads = new Set());
+        this.#loading = undefined;
+        throw error;
+      },
+    ));
+  }
+
+  /** Whether a command changes nothing and does not wait. Needs `load`. */
+  isRead(command: Command): boolean {
+    const name = toText(command[0]!).toLowerCase();
+    const blocks = name === 'xread' && command.some((it) => toText(it).toUpperCase() === 'BLOCK');
+    return this.#reads!.has(name) && !blocks;
+  }
+
+  /** The keys of a command, or null if it concerns keys that it does not name. */
+  async keysOf(command: Command): Promise<string[] | null> {
+    const keys = await this.dispatcher.read(['LOCK.GETKEYS', ...command]);
+    return keys === null ? null : (keys as Command).map(toText);
+  }
+}

@@ -1,0 +1,56 @@
+/** One acquisition of a lock, from its request until its release. */
+
+import { Ending } from '../util.js';
+import type { SessionChange } from './transport.js';
+
+/** Why a lock is over although its holder has not released it. */
+export interface Loss {
+  /** With `fenced`, the cluster has ended the hold. With the others it may not have yet. */
+  kind: 'fenced' | 'overdue' | 'session';
+  reason: string;
+}
+
+export const OVERDUE: Loss = { kind: 'overdue', reason: 'it was held for longer than maxHold' };
+
+export const GONE: Loss = { kind: 'fenced', reason: 'the cluster has ended the hold' };
+
+export class LockRequest {
+  /** The token of the grant, or 0. */
+  token = 0;
+  /** The log time of the grant, and when this client has heard of it by the clock of leases. */
+  grant = { logTime: 0, heardAt: 0 };
+  loss: Loss | undefined;
+  onLoss: (() => void) | undefined;
+  /** Aborts when the waiter has a grant, or must repeat its request. */
+  news = new Ending();
+  /** Whether the holder has begun to release the lock. */
+  isReleasing = false;
+
+  constructor(
+    readonly name: string,
+    readonly owner: string,
+    /** The longest hold and when the request was made, by the clock of leases. */
+    readonly hold: { ms: number; requestedAt: number } | undefined,
+  ) {}
+
+  /** The first loss counts. */
+  lose(loss: Loss): void {
+    if (this.loss) return;
+    this.loss = loss;
+    this.news.abort();
+    this.onLoss?.();
+  }
+}
+
+export function lossOf({ cause, by, reason }: SessionChange): Loss {
+  if (cause === 'overdue') return OVERDUE;
+  const texts: Record<string, string> = {
+    forced: `it was forced${by && ` by ${by}`}`,
+    released: 'somebody else has released it',
+    expired: 'it has expired',
+    'session-expired': 'its session has expired',
+    'session-closed': 'its session was closed',
+  };
+  const text = texts[cause] ?? `${GONE.reason} (${cause})`;
+  return { kind: 'fenced', reason: reason ? `${text}: ${reason}` : text };
+}

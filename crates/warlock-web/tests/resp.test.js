@@ -1,0 +1,62 @@
+// The client on the client ports: the tests of client.test.js, the decoder, and the serials.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { decodeResp } from '../dist/client/resp/decoder.js';
+import { Serials } from '../dist/client/serials.js';
+import './client.test.js?resp';
+import { range } from './harness.js';
+
+/** The replies and pushes in these bytes, which arrive in pieces of `size`. */
+function decoded(text, size) {
+  const [bytes, found] = [Buffer.from(text, 'latin1'), []];
+  const state = {
+    open: [],
+    utf8: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }),
+    toError: (error) => ({ error }),
+    onReply: (reply) => found.push(reply),
+    onPush: (push) => found.push({ push }),
+  };
+  for (let start = 0; start < bytes.length; start += size) {
+    decodeResp(state, bytes.subarray(start, start + size));
+  }
+  return found;
+}
+
+test('replies are decoded from pieces of any size', () => {
+  const cases = [
+    ['+OK\r\n', 'OK'],
+    ['-ERR \xc3\xbc\r\n', { error: 'ERR \u{fc}' }],
+    ['$0\r\n\r\n', ''],
+    ['$5\r\n\xef\xbb\xbf\r\n\r\n', '\u{feff}\r\n'],
+    ['$2\r\n\xff\x00\r\n', Uint8Array.of(255, 0)],
+    ['=6\r\ntxt:hi\r\n', 'hi'],
+    ['>2\r\n+session\r\n:1\r\n', { push: ['session', 1] }],
+    [
+      '*6\r\n:9007199254740993\r\n,-inf\r\n,0.5\r\n#t\r\n_\r\n*0\r\n',
+      [2n ** 53n + 1n, '-inf', 0.5, true, null, []],
+    ],
+    ['%1\r\n+__proto__\r\n~1\r\n:1\r\n', JSON.parse('{"__proto__": [1]}')],
+    ['%1\r\n:1\r\n%0\r\n', new Map([[1, {}]])],
+  ];
+  const [text, expected] = [cases.map((it) => it[0]).join(''), cases.map((it) => it[1])];
+  for (const index of range(text.length)) assert.deepEqual(decoded(text, index + 1), expected);
+});
+
+test('bytes that are not RESP are refused', () => {
+  const long = `+${'x'.repeat(2 ** 20)}`;
+  for (const text of ['HTTP/1.1 400\r\n', '$x\r\n', '$9999999999\r\n', ':x\r\n', long]) {
+    assert.throws(() => decoded(text, 4096));
+  }
+  assert.throws(() => decoded('*1\r\n'.repeat(2000), 4096), /nested/);
+});
+
+test('a call beyond the window of serials waits for the oldest one', async () => {
+  const serials = new Serials(1, () => assert.fail('no outcome is unknown'), new Set());
+  assert.equal(await serials.take(4096, Infinity), 1);
+  await serials.track(2, Promise.resolve([]));
+  await assert.rejects(serials.take(1, performance.now()), { code: 'unreachable' });
+  const later = serials.take(2, Infinity);
+  await serials.track(1, Promise.resolve([]));
+  assert.deepEqual([await later, serials.lowest], [4097, 3]);
+});
