@@ -5,8 +5,12 @@ import (
 	"sync"
 )
 
-// serialWindow is how far the cluster lets a serial be ahead of the lowest one.
-const serialWindow = 4096
+const (
+	// serialWindow is how far the cluster lets a serial be ahead of the lowest one.
+	serialWindow = 4096
+	// callsMax limits the calls under way, so that their repeats cannot bury a slow cluster.
+	callsMax = 128
+)
 
 // serials numbers the exactly-once calls of a session.
 type serials struct {
@@ -100,6 +104,13 @@ func (s *Session) call(
 	if err := s.settle(ctx); err != nil {
 		return nil, err
 	}
+	// A call waits for its turn as long as others get answers.
+	for !pause(ctx, s.cluster.timeout, s.turns) {
+		if ctx.Err() != nil || now()-instant(s.answered.Load()) >= s.cluster.timeout {
+			return nil, s.cluster.interruption(ctx)
+		}
+	}
+	defer notify(s.turns)
 	serial, lowest, full := s.serials.begin()
 	for deadline := now() + s.cluster.timeout; full != nil; serial, lowest, full = s.serials.begin() {
 		if !pause(ctx, deadline-now(), full) {
@@ -112,6 +123,9 @@ func (s *Session) call(
 		return nil, err
 	}
 	response, err := s.cluster.send(ctx, build(decimal(serial), decimal(lowest)))
+	if err == nil {
+		s.answered.Store(int64(now()))
+	}
 	reply := response.reply()
 	if s.isEndedBy(reply) {
 		err = s.Err()

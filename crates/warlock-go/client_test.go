@@ -31,8 +31,8 @@ func start(t *testing.T) (*Client, string) {
 	client := must(Connect(background, []string{address},
 		WithTTL(3*testTimeout), WithTimeout(testTimeout)))
 	t.Cleanup(func() { client.Close() })
-	// Whatever gives up has time to clean up, also after a stall.
-	client.answerTimeout = testTimeout
+	// A stall neither repeats a command nor cuts the clean-up of a wait short.
+	client.cluster.silence, client.answerTimeout = testTimeout, testTimeout
 	return client, fmt.Sprint(t.Name(), time.Now().UnixNano())
 }
 
@@ -215,10 +215,10 @@ func TestRepliesKeepTheFormOfRESP2(t *testing.T) {
 	equal(t, must(lock.Do(background, "ZPOPMAX", name, 1)).String(), "[b 2]")
 }
 
-func TestMoreCallsThanTheWindowAreEachExecutedOnce(t *testing.T) {
+func TestABurstOfCallsIsExecutedOnceEach(t *testing.T) {
 	client, name := start(t)
 	lock, results := must(client.Lock(background, name)), make(chan int64)
-	const count = serialWindow + 100
+	const count = 4 * callsMax
 	for index := 0; index < count; index++ {
 		go func() { results <- must(must(lock.Do(background, "INCR", name)).Int()) }()
 	}

@@ -63,6 +63,23 @@ func TestNumbersHavePlainDigits(t *testing.T) {
 	}
 }
 
+func TestAnUnfinishedCallHoldsBackSerialsBeyondTheWindow(t *testing.T) {
+	s := serials{next: 1, lowest: 1, confirmed: 1, finished: map[int64]bool{}}
+	first, _, _ := s.begin()
+	for count := 1; count < serialWindow; count++ {
+		serial, lowest, _ := s.begin()
+		equal(t, lowest, first)
+		s.finish(serial, false)
+	}
+	_, _, full := s.begin()
+	equal(t, full != nil, true)
+	s.finish(first, true)
+	<-full
+	equal(t, s.unsettled(), first)
+	s.confirm(s.lowestSerial())
+	equal(t, s.areSettled(), true)
+}
+
 func TestTheClockCountsSleepAndNeverGoesBack(t *testing.T) {
 	var slept time.Duration
 	measured := steadyClock{sleepSince: func(_, _ time.Duration) time.Duration { return slept }}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,14 +19,16 @@ var sessionOver = loss{reason: "the session has expired or was closed"}
 
 // Session keeps all locks and session keys of a client alive with one renewal.
 type Session struct {
-	client  *Client
-	cluster *cluster
-	id      string
-	ctx     context.Context
-	cancel  context.CancelFunc
-	renew   chan struct{} // Wakes the goroutine of the stream.
-	closed  chan struct{} // Closes when the cluster has ended the session, or cannot be told to.
-	serials serials
+	client   *Client
+	cluster  *cluster
+	id       string
+	ctx      context.Context
+	cancel   context.CancelFunc
+	renew    chan struct{} // Wakes the goroutine of the stream.
+	closed   chan struct{} // Closes when the cluster has ended the session, or cannot be told to.
+	serials  serials
+	turns    chan struct{} // Holds a value for each further call that may be under way.
+	answered atomic.Int64  // The instant of the last reply to a call.
 	// predecessor closes when no call of an earlier session can take effect. Nil if none can.
 	predecessor <-chan struct{}
 
@@ -56,6 +59,9 @@ func newSession(client *Client, id int64, sent instant, previous *Session) *Sess
 		serials: serials{next: 1, lowest: 1, confirmed: 1, finished: map[int64]bool{}},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	for s.turns = make(chan struct{}, callsMax); len(s.turns) < callsMax; {
+		notify(s.turns)
+	}
 	if previous != nil {
 		if s.predecessor = previous.predecessor; !previous.serials.areSettled() {
 			s.predecessor = previous.closed

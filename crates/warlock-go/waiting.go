@@ -35,6 +35,11 @@ func milliseconds(span time.Duration) string {
 // pause waits until the span has passed, the context has ended or the channel delivers. The result
 // tells whether the channel has delivered.
 func pause(ctx context.Context, span time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-wake:
+		return true
+	default:
+	}
 	var expired <-chan time.Time
 	if span != forever {
 		timer := time.NewTimer(span)
@@ -58,7 +63,7 @@ func contextError(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// notify wakes the reader of a channel of capacity 1, now or at its next wait.
+// notify wakes one reader of a buffered channel, now or at its next wait.
 func notify(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:
