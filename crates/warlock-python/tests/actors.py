@@ -133,6 +133,13 @@ class Actor:
         assert time.monotonic() - start < PROMPT, (self, "has waited for a renewal or a timeout")
         return answer
 
+    def first_outcome(self, request: str) -> str:
+        """The token or the error. A library may fail as it starts, or at its first request."""
+        with suppress(BrokenPipeError):
+            self.child.tell(request)
+        answer = self.child.hear()
+        return self.ask_promptly("token") if answer == "ok" else answer
+
     def do(self, line: str) -> None:
         answer = self.ask(line)
         assert answer == "ok", (self, line, answer)
@@ -196,6 +203,10 @@ class Admin(Actor):
             case "crash":
                 self.child.process.kill()
         return "ok"
+
+    def first_outcome(self, request: str) -> str:
+        self.do(request)
+        return self.ask_promptly("token")
 
     def counts(self, *answers: str) -> bool:
         return True  # The command has no guarded commands.

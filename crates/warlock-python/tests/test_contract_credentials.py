@@ -136,6 +136,14 @@ def test_files_mean_the_same_everywhere(solo: Stage) -> None:
     solo.wrapper = [*names.wrapper, "sh", "-c", READ_ONLY, "sh"]
     at_once(one, solo.relayed(host="my_locks.test.", credentials=solo.folder / "usual", **STEADY))
 
+    # The files above prove that a CA is used only if no client does without it.
+    def distrusts(actor: Actor) -> None:
+        assert not actor.first_outcome("request 1").isdigit()
+        assert relays[actor].traffic, "it has tried the node"
+
+    file = Path(create("other CA", f"{LOGIN}[ca]\n{other}"))
+    at_once(distrusts, relays := solo.relayed(host="my_locks.test.", credentials=file, timeout=6))
+
 
 def test_ca_and_password_replaced(solo: Stage) -> None:
     def issue(password: str) -> None:

@@ -2,7 +2,7 @@
 
 import re
 import subprocess
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -19,11 +19,7 @@ OLD_DATA = ROOT / "tests/releases/ac8e5d62/data/layout-start.tar.gz"
 
 
 def is_refused(actor: Actor) -> None:
-    """A library may fail as it starts, or at its first request."""
-    with suppress(BrokenPipeError):
-        actor.child.tell("request")
-    if (answer := actor.child.hear()) == "ok":
-        answer = actor.ask_promptly("token")
+    answer = actor.first_outcome("request")
     assert "version 7" in answer and "warlock-admin upgrade status" in answer
 
 
