@@ -74,10 +74,3 @@ impl fmt::Display for SessionId {
         self.0.fmt(f)
     }
 }
-
-/// 128 random bits in hexadecimal, for a name that no other client will choose.
-pub(crate) fn random_id() -> String {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the system has a source of random numbers");
-    format!("{:032x}", u128::from_le_bytes(bytes))
-}

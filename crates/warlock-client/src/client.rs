@@ -2,29 +2,31 @@
 
 mod repeat;
 
+use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_resp::Value;
 
-pub(crate) use self::repeat::Repeated;
+use crate::calls::Unsettled;
 use crate::command::Command;
 use crate::connection::Expected;
 use crate::error::Error;
 use crate::identity::{Admission, Identity};
 use crate::keeper::SharedKeeper;
 use crate::limits::LABEL_BYTES_MAX;
-use crate::link::Listener;
 use crate::login::Login;
 use crate::login::credentials::{Credentials, CredentialsError};
-use crate::once::Lanes;
+use crate::once::CallSession;
 use crate::options::Options;
 use crate::place::{Dialer, Place, Route, Seat};
 use crate::reply::FromValue;
+use crate::subscriber::Subscriber;
 
 /// Commands that change the shared connection. Some also get no reply, or several.
 const CONNECTION_COMMANDS: &[&[&str]] = &[
@@ -52,18 +54,24 @@ const CONNECTION_COMMANDS: &[&[&str]] = &[
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
+    /// How long [`Client::repeat`] waits for one node before it asks another as well.
+    node_timeout: Duration,
 }
 
 struct Shared {
     dialer: Arc<Dialer>,
     place: Mutex<Place>,
-    /// How long [`Client::repeat`] waits for one node before it asks another as well.
-    patience: Duration,
-    /// Milliseconds that it waits at least, because replies are known to take so long.
+    /// Milliseconds that a node may always take, because replies are known to take so long.
     usual_ms: AtomicU64,
-    lanes: Lanes,
+    call_session: CallSession,
+    unsettled: Unsettled,
+    /// The lower-case names of the commands that only read.
+    reads: OnceCell<HashSet<Vec<u8>>>,
     keeper: SharedKeeper,
 }
+
+/// Makes the commands of each attempt, once there is a connection for them.
+pub(crate) type Batch<'a> = &'a (dyn Fn() -> Cow<'a, [Command]> + Sync);
 
 /// The ends of a call.
 #[derive(Clone, Copy)]
@@ -172,7 +180,7 @@ impl Client {
         let Dialer { route, expected, round_trip_ms, .. } = self.dialer();
         let route = route.and_then(|own| Route::new(&options, own.login));
         let expected = Expected { node, ..expected };
-        Dialer { options, route, expected, members: None, subscription: None, round_trip_ms }
+        Dialer { options, route, expected, members: None, subscriber: None, round_trip_ms }
     }
 
     fn dialer(&self) -> Dialer {
@@ -181,41 +189,40 @@ impl Client {
 
     fn of_route(options: Options, route: Result<Route, &'static str>) -> Self {
         let (expected, round_trip_ms) = (Expected::default(), Arc::default());
-        let (members, subscription) = (None, None);
-        Self::of_dialer(Dialer { options, route, expected, members, subscription, round_trip_ms })
+        let (members, subscriber) = (None, None);
+        Self::of_dialer(Dialer { options, route, expected, members, subscriber, round_trip_ms })
     }
 
     fn of_dialer(dialer: Dialer) -> Self {
-        let patience = dialer.options.call_timeout / 2;
-        Self::of_parts(dialer, Place::default(), patience)
+        let node_timeout = dialer.options.call_timeout / 2;
+        Self::of_parts(dialer, Place::default(), node_timeout)
     }
 
-    fn of_parts(dialer: Dialer, place: Place, patience: Duration) -> Self {
+    fn of_parts(dialer: Dialer, place: Place, node_timeout: Duration) -> Self {
         assert!(!dialer.options.addresses.is_empty(), "a client needs the address of a node");
         let (dialer, place) = (Arc::new(dialer), Mutex::new(place));
-        let (usual_ms, lanes, keeper) = (AtomicU64::new(0), Lanes::new(), SharedKeeper::default());
-        Self { shared: Arc::new(Shared { dialer, place, patience, usual_ms, lanes, keeper }) }
+        let (usual_ms, call_session, unsettled, reads, keeper) = Default::default();
+        let shared = Shared { dialer, place, usual_ms, call_session, unsettled, reads, keeper };
+        Self { shared: Arc::new(shared), node_timeout }
     }
 
-    /// A client of the same nodes with a connection of its own, which listens on `channel` and
-    /// also asks another node if one has not answered within `patience`.
-    pub(crate) fn listening(
-        &self,
-        channel: &[u8],
-        listener: Arc<dyn Listener>,
-        patience: Duration,
-    ) -> Self {
-        let mut dialer = self.dialer();
-        let patience = patience.min(self.shared.patience);
-        dialer.options.connect_timeout = dialer.options.connect_timeout.min(patience / 2);
-        dialer.options.backoff_max = dialer.options.backoff_max.min(patience / 4);
-        dialer.subscription = Some((channel.to_vec(), listener));
-        Self::of_parts(dialer, self.place_beside(), patience)
+    /// A handle to this client that asks another node if one has not answered within `timeout`.
+    pub(crate) fn with_node_timeout(&self, timeout: Duration) -> Self {
+        Self { shared: Arc::clone(&self.shared), node_timeout: self.node_timeout.min(timeout) }
+    }
+
+    /// A client of the same nodes with a connection of its own, on which `subscriber` subscribes.
+    pub(crate) fn subscribing(&self, subscriber: Arc<dyn Subscriber>) -> Self {
+        let (mut dialer, timeout) = (self.dialer(), self.node_timeout);
+        dialer.options.connect_timeout = dialer.options.connect_timeout.min(timeout / 2);
+        dialer.options.backoff_max = dialer.options.backoff_max.min(timeout / 4);
+        dialer.subscriber = Some(subscriber);
+        Self::of_parts(dialer, self.place_beside(), timeout)
     }
 
     /// A client like this one with a connection of its own, for commands that block.
     pub(crate) fn apart(&self) -> Self {
-        Self::of_parts(self.dialer(), self.place_beside(), self.shared.patience)
+        Self::of_parts(self.dialer(), self.place_beside(), self.node_timeout)
     }
 
     fn place_beside(&self) -> Place {
@@ -226,8 +233,17 @@ impl Client {
         &self.shared.keeper
     }
 
-    pub(crate) fn lanes(&self) -> &Lanes {
-        &self.shared.lanes
+    pub(crate) fn call_session(&self) -> &CallSession {
+        &self.shared.call_session
+    }
+
+    pub(crate) fn unsettled(&self) -> &Unsettled {
+        &self.shared.unsettled
+    }
+
+    /// The deadline of a call that begins now.
+    pub(crate) fn deadline(&self) -> Instant {
+        Instant::now() + self.options().call_timeout
     }
 
     /// The nodes that the client tries at present, as `host:port` or as the path of a socket: the
@@ -244,7 +260,7 @@ impl Client {
     /// As for [`call`](Self::call).
     pub async fn identify(&self) -> Result<Option<Identity>, Error> {
         let (hello, timeout) = ([Command::new("HELLO").arg("3")], self.options().call_timeout);
-        self.execute(&hello, Deadlines::after(timeout))
+        self.execute(&|| hello[..].into(), Deadlines::after(timeout))
             .await
             .into_iter()
             .try_for_each(|reply| reply.map(drop))?;
@@ -333,16 +349,29 @@ impl Client {
             let reason = "the command changes a connection that other callers share";
             return all(commands, &Error::Usage(reason));
         }
-        self.execute(commands, Deadlines::after(timeout)).await
+        self.execute(&|| commands.into(), Deadlines::after(timeout)).await
+    }
+
+    /// Whether the cluster counts a command as one on data that changes nothing. The client fetches
+    /// the names of such commands once.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    pub async fn is_read(&self, command: &Command) -> Result<bool, Error> {
+        let reads = self.shared.reads.get_or_try_init(async || {
+            let names = self.repeat(&Command::new("LOCK.READCOMMANDS")).await.result;
+            Vec::from_value(names.map_err(Error::before_sending)?).map(HashSet::from_iter)
+        });
+        Ok(reads.await?.contains(&command.name().to_ascii_lowercase()))
     }
 
     /// Tries until a command was executed or may have been, or the time for sending has passed.
-    async fn execute(&self, commands: &[Command], ends: Deadlines) -> Vec<Result<Value, Error>> {
+    async fn execute(&self, batch: Batch<'_>, ends: Deadlines) -> Vec<Result<Value, Error>> {
         let mut wait = self.options().backoff_min;
         let mut earlier = None;
         loop {
             let began = Instant::now();
-            let results = self.attempt(commands, ends, earlier).await;
+            let results = self.attempt(batch, ends, earlier).await;
             let repeat = |result: &Result<Value, Error>| {
                 result.as_ref().is_err_and(Error::is_worth_repeating)
             };
@@ -380,16 +409,16 @@ impl Client {
     /// One attempt on one node.
     async fn attempt(
         &self,
-        commands: &[Command],
+        batch: Batch<'_>,
         ends: Deadlines,
         earlier: Option<Error>,
     ) -> Vec<Result<Value, Error>> {
         let Seat { link, admission, .. } = match self.seat(ends.sending, earlier).await {
             Ok(seat) => seat,
-            Err(error) => return all(commands, &error),
+            Err(error) => return all(&batch(), &error),
         };
         let (place, deadline) = (&self.shared.place, ends.reply);
-        let results = link.exchange(commands, deadline).await;
+        let results = link.exchange(&batch(), deadline).await;
         let bad_sign = |error: &Error| error.is_worth_repeating() || error.is_unknown();
         if results.iter().any(|result| result.as_ref().is_err_and(bad_sign)) {
             place.lock().await.leave(&link);

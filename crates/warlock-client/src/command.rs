@@ -4,7 +4,7 @@ use std::fmt;
 
 use warlock_resp::encode_request;
 
-/// They change nothing, so they need no serial. A test compares them with the cluster's table.
+/// Only for the deprecated [`Command::is_read`]. The client itself asks the cluster.
 const READS: &str = "\
     bitcount bitfield_ro bitpos dbsize digest dump eval_ro evalsha_ro exists expiretime fcall_ro \
     feed.list geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit \
@@ -16,9 +16,6 @@ const READS: &str = "\
     xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember \
     zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank \
     zscan zscore zunion";
-
-/// They concern keys that they do not name.
-const ON_ALL_KEYS: &str = "dbsize flushall flushdb key.prefix key.range keys randomkey scan swapdb";
 
 /// One command: a name and arguments of any bytes.
 #[derive(Clone, PartialEq, Eq)]
@@ -56,18 +53,11 @@ impl Command {
         self.argument(0)
     }
 
-    /// Whether it is a command on data that changes nothing.
+    /// Whether it was a command on data that changes nothing in Warlock 0.6.0.
+    #[deprecated(since = "0.7.0", note = "use `Client::is_read`, which asks the cluster")]
     #[must_use]
     pub fn is_read(&self) -> bool {
-        self.is_among(READS)
-    }
-
-    pub(crate) fn is_on_all_keys(&self) -> bool {
-        self.is_among(ON_ALL_KEYS)
-    }
-
-    fn is_among(&self, names: &str) -> bool {
-        names.as_bytes().split(|it| *it == b' ').any(|it| it.eq_ignore_ascii_case(self.name()))
+        READS.as_bytes().split(|it| *it == b' ').any(|it| it.eq_ignore_ascii_case(self.name()))
     }
 
     /// Whether the name and the arguments after it start with `words`, in any case.

@@ -14,12 +14,13 @@ use tokio::time::{Instant, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
 use crate::command::Command;
-use crate::error::{NO_MAJORITY, is_denial};
+use crate::error::{Error, NO_MAJORITY, is_denial};
 use crate::identity::{Admission, Home, Identity, LIBRARY};
 use crate::limits::INPUT_BYTES_STEP;
 use crate::login::Login;
 use crate::login::tls::Tls;
 use crate::options::Options;
+use crate::subscriber::Subscriber;
 
 /// After many failed logins from an address, a node delays its verdicts by up to a second.
 const LOGIN_DELAY_MAX: Duration = Duration::from_millis(1500);
@@ -39,8 +40,8 @@ pub(crate) struct Connection {
     pub(crate) parser: ReplyParser,
     /// What arrived behind the answers to the greeting.
     pub(crate) input: BytesMut,
-    /// Whether the channel was asked for, and the user may listen to it.
-    pub(crate) is_subscribed: bool,
+    /// The command with which it has subscribed, if any.
+    pub(crate) subscription: Option<Command>,
     /// How long the node took to answer the greeting.
     pub(crate) round_trip: Duration,
 }
@@ -80,14 +81,13 @@ impl Alarm {
 }
 
 impl Connection {
-    /// Connects to one node, and logs in. The error is the reason of a `ConnectFailure`. With a
-    /// `channel`, it is subscribed to that if the user may. `address` is what the name of the node
-    /// was resolved to.
+    /// Connects to one node, logs in and subscribes. The error is the reason of a `ConnectFailure`.
+    /// `address` is what the name of the node was resolved to.
     pub(crate) async fn open(
         (node, address): (&str, Option<SocketAddr>),
         (options, login): (&Options, &Login),
         expected: &Expected,
-        channel: Option<&[u8]>,
+        subscriber: Option<&dyn Subscriber>,
         alarm: Alarm,
     ) -> Result<(Self, Admission), String> {
         let patience = options.connect_timeout;
@@ -108,19 +108,18 @@ impl Connection {
         let (is_tls, began) = (login.tls_for(node).is_some(), Instant::now());
         let round_trip = Duration::ZERO;
         let mut connection =
-            Self { stream, is_tls, parser, input, is_subscribed: false, round_trip };
+            Self { stream, is_tls, parser, input, subscription: None, round_trip };
         let delay = if login.auth().is_some() { LOGIN_DELAY_MAX } else { Duration::ZERO };
         let greeted =
             alarm.watch(due + delay, connection.greet(options, login), &silence).await??;
         connection.round_trip = began.elapsed();
         let admission = expected.home.admit(&greeted, expected.node)?;
-        if let Some(channel) = channel {
+        if let Some(subscriber) = subscriber {
             // A subscription is an entry of the log, so it needs a majority.
             let due = if delay.is_zero() { due } else { Instant::now() + patience };
             let alone =
                 format!("{NO_MAJORITY} it runs, but reaches no majority within {patience:?}");
-            let subscribed = alarm.watch(due, connection.subscribe(channel), &alone).await??;
-            connection.is_subscribed = subscribed;
+            alarm.watch(due, connection.subscribe(subscriber), &alone).await??;
         }
         Ok((connection, admission))
     }
@@ -160,19 +159,25 @@ impl Connection {
         Ok(identity)
     }
 
-    /// Returns whether the subscription is in force, or was denied.
-    async fn subscribe(&mut self, channel: &[u8]) -> Result<bool, String> {
-        // A subscription is confirmed by a push. The reply behind it says that it is in force.
-        self.send(&[Command::new("SUBSCRIBE").arg(channel), Command::new("HELLO").arg("3")])
-            .await?;
-        let Value::Error(text) = self.reply().await? else { return Ok(true) };
-        if text.starts_with("UNKNOWN") {
-            Err(format!("{NO_MAJORITY} it runs, but has lost the master"))
-        } else if text.starts_with("NOPERM") {
-            self.reply().await.map(|_| false)
-        } else {
-            Err(text)
+    async fn subscribe(&mut self, subscriber: &dyn Subscriber) -> Result<(), String> {
+        let mut commands = vec![subscriber.command()];
+        // A push confirms a channel. The reply behind it says that the subscription is in force.
+        if commands[0].starts_with(&["SUBSCRIBE"]) {
+            commands.push(Command::new("HELLO").arg("3"));
         }
+        self.send(&commands).await?;
+        let reply = self.reply().await?;
+        let reply = if let Value::Error(text) = reply { Err(Error::from_reply(text)) } else { Ok(reply) };
+        let unread = if reply.is_err() { commands.len() - 1 } else { 0 };
+        subscriber.begin(&commands[0], reply).map_err(|error| match error.is_passing() {
+            true => format!("{NO_MAJORITY} it runs, but has no master"),
+            false => error.to_string(),
+        })?;
+        for _ in 0..unread {
+            self.reply().await?;
+        }
+        self.subscription = commands.into_iter().next();
+        Ok(())
     }
 
     async fn send(&mut self, commands: &[Command]) -> Result<(), String> {

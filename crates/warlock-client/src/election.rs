@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::timeout;
+use warlock_resp::Value;
 
 use crate::claims::Token;
 use crate::client::Client;
+use crate::command::Command;
 use crate::error::Error;
 use crate::limits::LABEL_BYTES_MAX;
-use crate::link::Listener;
 use crate::lock::{Guard, Lock};
 use crate::session::Session;
+use crate::subscriber::Subscriber;
 
 /// A node that hangs tells nothing, so an observer asks this often, and waits so long for a node.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -40,9 +42,16 @@ pub struct Leader {
 #[derive(Debug)]
 pub struct Observer {
     election: Election,
-    news: Arc<Notify>,
+    news: Arc<News>,
     /// What the caller was told last, if anything.
     told: Option<Option<Leader>>,
+}
+
+/// The events of an election's lock.
+#[derive(Debug)]
+struct News {
+    channel: Vec<u8>,
+    arrived: Notify,
 }
 
 impl Client {
@@ -82,9 +91,9 @@ impl Election {
     /// Follows the election without taking part.
     #[must_use]
     pub fn observe(&self) -> Observer {
-        let news = Arc::new(Notify::new());
         let channel = [b"__lock__:", self.name.as_slice()].concat();
-        let client = self.client.listening(&channel, news.clone(), ASK_EVERY);
+        let news = Arc::new(News { channel, arrived: Notify::new() });
+        let client = self.client.with_node_timeout(ASK_EVERY).subscribing(news.clone());
         Observer { election: Self { client, name: self.name.clone() }, news, told: None }
     }
 }
@@ -102,17 +111,27 @@ impl Observer {
                 self.told = Some(leader.clone());
                 return Ok(leader);
             }
-            let _either = timeout(ASK_EVERY, self.news.notified()).await;
+            let _either = timeout(ASK_EVERY, self.news.arrived.notified()).await;
         }
     }
 }
 
-impl Listener for Notify {
-    fn hear(&self, _: &[u8]) {
-        self.notify_one();
+impl Subscriber for News {
+    fn command(&self) -> Command {
+        Command::new("SUBSCRIBE").arg(&self.channel)
     }
 
-    fn miss(&self) {
-        self.notify_one();
+    fn begin(&self, _: &Command, reply: Result<Value, Error>) -> Result<(), Error> {
+        self.arrived.notify_one();
+        // Without the right to the channel, the observer only asks from time to time.
+        reply.map(drop).or_else(|error| if error.lacks_right() { Ok(()) } else { Err(error) })
+    }
+
+    fn push(&self, _: Vec<Value>) {
+        self.arrived.notify_one();
+    }
+
+    fn end(&self) {
+        self.arrived.notify_one();
     }
 }

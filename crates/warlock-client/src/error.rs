@@ -15,11 +15,9 @@ pub(crate) const BAD_CERTIFICATE: &str = "BADCERT";
 pub(crate) const OTHER_CLUSTER: &str =
     "it belongs to another cluster than the node that answered first";
 
-/// How the errors of `SESSION.ONCE` start after which repeating the call is of no use.
-const FINAL_UNKNOWN: &str = "UNKNOWN repeating cannot tell:";
-
-/// How the one among them starts after which this attempt was not executed.
-pub(crate) const SESSION_ENDED: &str = "UNKNOWN repeating cannot tell: the session is over";
+/// The reason of the [`Error::Usage`] for a cluster without the lock protocol of this library.
+pub(crate) const NEEDS_UPGRADE: &str = "sessions, locks and exactly-once calls need Warlock 0.7.0 \
+    and feature version 7 on all nodes: finish the upgrade (see `warlock-admin upgrade status`)";
 
 /// Why a call failed. See [`is_unknown`](Self::is_unknown) before repeating a command.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -60,6 +58,7 @@ pub enum Error {
 }
 
 /// Why a lock or a session must not be relied on any more.
+/// [`Guard::explain`](crate::Guard::explain) adds the details.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Loss {
@@ -128,16 +127,36 @@ impl Error {
             && self.to_string().contains(OTHER_CLUSTER)
     }
 
+    /// Whether the call needs feature version 7, which is not in force in the cluster.
+    #[must_use]
+    pub fn needs_upgrade(&self) -> bool {
+        *self == Self::Usage(NEEDS_UPGRADE)
+    }
+
     /// Whether it comes of a failure of nodes or of the network, and not of the command.
-    pub(crate) fn is_passing(&self) -> bool {
-        matches!(self, Self::Connect { .. } | Self::Refused(_))
-            || matches!(self, Self::Unknown(text) if !text.starts_with(FINAL_UNKNOWN))
+    pub(crate) const fn is_passing(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Refused(_) | Self::Unknown(_))
+    }
+
+    /// The code of an error reply, such as `FENCED`.
+    pub(crate) fn code(&self) -> Option<&str> {
+        let Self::Server(text) = self else { return None };
+        text.split(' ').next()
+    }
+
+    /// Whether the user is logged in, and may not send the command.
+    pub(crate) fn lacks_right(&self) -> bool {
+        self.code() == Some("NOPERM")
+    }
+
+    /// The error of a call that was never sent, because a step before it has failed with this one.
+    pub(crate) fn before_sending(self) -> Self {
+        if let Self::Unknown(reason) = self { Self::Refused(reason) } else { self }
     }
 
     /// The loss that the refusal of a command about a lock or a session stands for, if any.
     pub(crate) fn or_loss(self) -> Self {
-        let Self::Server(text) = &self else { return self };
-        match text.split(' ').next() {
+        match self.code() {
             Some("NOSESSION") => Self::Lost(Loss::Ended),
             Some("FENCED") => Self::Lost(Loss::Revoked),
             _ => self,

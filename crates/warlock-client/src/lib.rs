@@ -22,7 +22,7 @@
 //! let guard = session.lock("report").wait().await?;
 //! tokio::select! {
 //!     () = write_report(guard.token()) => guard.release().await?,
-//!     loss = guard.lost() => eprintln!("stopped: {loss}"),
+//!     loss = guard.lost() => eprintln!("stopped: {}", guard.explain(loss)),
 //! }
 //! # Ok(())
 //! # }
@@ -45,6 +45,9 @@
 //! as `BLPOP`, delays the commands after it: give it a client of its own. Waiting for a lock blocks
 //! nothing.
 //!
+//! Sessions, locks and exactly-once calls need Warlock 0.7.0, with feature version 7 in force.
+//! Other commands and watches work with nodes of any version.
+//!
 //! # Users and TLS
 //!
 //! An address such as `rediss://billing:PASSWORD@node1:6379` logs in over TLS, and trusts the
@@ -66,8 +69,8 @@
 //!   client force-released it, released it or closed its session. The time counts from *before* the
 //!   last confirmed renewal was sent, less 5 % for clocks that differ in rate. It keeps
 //!   running while the machine is suspended.
-//! - The node reports a force-released lock at once. If that message is lost, the session finds out
-//!   after it reconnects. A session whose user lacks `+subscribe &__session__:*` polls instead.
+//! - The cluster reports a force-released lock at once, and [`Guard::explain`] tells who forced it
+//!   and why. The user needs no right to any channel.
 //! - No grant leaks. A request with an unknown outcome is repeated under the same owner, and keeps
 //!   its grant or its queue position. If an old attempt is granted after the caller has given up,
 //!   the session releases the lock.
@@ -81,7 +84,7 @@
 //! | [`Error`] | the command |
 //! |---|---|
 //! | `Connect`, `Refused`, `Usage` | was definitely not executed |
-//! | `Server` | had no effect, but a script or transaction that fails midway keeps its writes |
+//! | `Server` | had no effect; outside a section, a script that fails midway keeps its writes |
 //! | `Lost` | has no lasting effect: its lock or its session is gone |
 //! | `Unknown`, `Protocol` | may have been executed, or may still be |
 //! | `Mismatch` | was executed, and its reply is not of the type asked for |
@@ -92,6 +95,7 @@
 //! executes it once.
 
 mod app;
+mod calls;
 mod claims;
 mod client;
 mod clock;
@@ -102,7 +106,6 @@ mod error;
 mod identity;
 mod inspect;
 mod keeper;
-mod ledger;
 pub mod limits;
 mod link;
 mod lock;
@@ -115,6 +118,7 @@ mod place;
 mod reply;
 mod serials;
 mod session;
+mod subscriber;
 mod watch;
 
 pub use claims::{Claim, SessionId, Token};

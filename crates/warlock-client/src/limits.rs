@@ -21,6 +21,9 @@ pub const SESSION_TTL_MIN: Duration = Duration::from_millis(100);
 /// Longest TTL of a session.
 pub const SESSION_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// Longest limit of a wait or of a hold. A longer one counts as no limit.
+pub const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 /// Bytes of a candidate, or of the name of a client, in the owner of a lock.
 pub const LABEL_BYTES_MAX: usize = 200;
 
@@ -30,9 +33,9 @@ pub const QUESTIONS_AT_ONCE_MAX: usize = 256;
 /// Members whose addresses a client learns.
 pub const MEMBERS_MAX: usize = 32;
 
-/// Exactly-once calls of one client that are in progress at a time; more wait for their turn. Each
-/// uses a session of the cluster.
-pub const ONCE_CALLS_MAX: usize = 128;
+/// Exactly-once calls of a session that may begin after its oldest unanswered one, including that
+/// one. Further calls wait for their turn.
+pub const ONCE_CALLS_MAX: usize = 4096;
 
 /// Changes that a watch reads in one call.
 pub const CHANGES_AT_ONCE_MAX: usize = 256;

@@ -23,6 +23,7 @@ use crate::error::Error;
 use crate::identity::Identity;
 use crate::limits::{OUTPUT_BYTES_SOFT_MAX, QUEUED_CALLS_MAX};
 use crate::members::Survey;
+use crate::subscriber::Subscriber;
 
 /// How often a connection asks its node for the members.
 const SURVEY_EVERY: Duration = Duration::from_secs(2);
@@ -34,16 +35,6 @@ pub(crate) struct Link {
     calls: mpsc::Sender<Call>,
     /// Tells connections of one client apart.
     pub(crate) serial: u64,
-}
-
-/// Who is told what is published on a channel. It is called by the task, and must not wait.
-pub(crate) trait Listener: Send + Sync {
-    /// A message has come.
-    fn hear(&self, message: &[u8]);
-    /// A connection has begun or ended: messages may have been missed.
-    fn miss(&self);
-    /// A new connection is subscribed, or its user is not allowed to.
-    fn set_subscribed(&self, _is_subscribed: bool) {}
 }
 
 /// Commands that are written together, and who waits for their replies.
@@ -73,11 +64,10 @@ impl Link {
     pub(crate) fn spawn(
         connection: Connection,
         serial: u64,
-        listener: Option<Arc<dyn Listener>>,
+        subscriber: Option<Arc<dyn Subscriber>>,
         survey: Option<Survey>,
     ) -> Self {
         let (calls, queue) = mpsc::channel(QUEUED_CALLS_MAX);
-        listener.iter().for_each(|listener| listener.set_subscribed(connection.is_subscribed));
         let driver = Driver {
             is_tls: connection.is_tls,
             output: BytesMut::new(),
@@ -86,7 +76,7 @@ impl Link {
             waiting: VecDeque::new(),
             written: 0,
             appended: 0,
-            listener,
+            subscriber,
             survey,
             is_in_transaction: false,
         };
@@ -173,7 +163,7 @@ struct Driver {
     written: usize,
     /// Bytes that were ever put into `output`.
     appended: usize,
-    listener: Option<Arc<dyn Listener>>,
+    subscriber: Option<Arc<dyn Subscriber>>,
     /// `None` while its question is on its way, and if the node is not to be asked.
     survey: Option<Survey>,
     /// A question would become a part of the caller's transaction.
@@ -192,11 +182,10 @@ struct Waiting {
 
 impl Driver {
     async fn run(mut self, stream: Box<dyn Transport>, mut queue: mpsc::Receiver<Call>) {
-        self.listener.iter().for_each(|listener| listener.miss());
         // The socket closes before callers learn of it, so that nothing is sent after a verdict.
         let end = self.drive(stream, &mut queue).await;
         queue.close();
-        self.listener.iter().for_each(|listener| listener.miss());
+        self.subscriber.iter().for_each(|subscriber| subscriber.end());
         for waiting in self.waiting.drain(..) {
             waiting.finish(self.written, &end);
         }
@@ -210,6 +199,10 @@ impl Driver {
     async fn drive(&mut self, stream: Box<dyn Transport>, queue: &mut mpsc::Receiver<Call>) -> End {
         let (mut reader, mut writer) = tokio::io::split(stream);
         let (mut draining, mut is_flushed) = (false, true);
+        // A push may have arrived together with the reply to the subscription.
+        if let Err(reason) = self.deliver() {
+            return End::Garbled(reason);
+        }
         // The members are known by the time that the first call has its reply.
         self.ask_for_members();
         let mut pause = Box::pin(sleep(SURVEY_EVERY));
@@ -287,10 +280,9 @@ impl Driver {
     /// Hands every complete reply to its call.
     fn deliver(&mut self) -> Result<(), String> {
         while let Some(value) = next_reply(&mut self.parser, &mut self.input)? {
-            if let Value::Push(parts) = &value {
-                if let (Some(listener), [_, _, Value::Bulk(message)]) = (&self.listener, &parts[..])
-                {
-                    listener.hear(message);
+            if let Value::Push(parts) = value {
+                if let Some(subscriber) = &self.subscriber {
+                    subscriber.push(parts);
                 }
                 continue;
             }

@@ -13,7 +13,7 @@ use std::{io, thread};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::connection::Alarm;
 use crate::limits::MEMBERS_MAX;
@@ -34,8 +34,15 @@ struct Name {
     addresses: Vec<SocketAddr>,
     /// The one of them that has last accepted a connection.
     favourite: Option<SocketAddr>,
-    /// The error of the last look-up. The channel is open while that runs.
-    look_up: Option<watch::Receiver<Option<String>>>,
+    /// The latest look-up.
+    look_up: Option<LookUp>,
+}
+
+#[derive(Clone)]
+struct LookUp {
+    began: Instant,
+    /// The channel is open while the look-up runs.
+    error: watch::Receiver<Option<String>>,
 }
 
 fn names() -> MutexGuard<'static, BTreeMap<String, Name>> {
@@ -47,35 +54,57 @@ async fn addresses(
     name: &str,
     resolve: fn(&str) -> io::Result<Vec<SocketAddr>>,
 ) -> io::Result<Vec<SocketAddr>> {
-    let (mut look_up, is_known) = {
-        let mut all = names();
-        if all.len() >= NAMES_MAX && !all.contains_key(name) {
-            all.pop_first();
+    let (look_up, is_known) = look_up(name, resolve);
+    let mut why = None;
+    match look_up {
+        Ok(LookUp { began, mut error }) => {
+            tokio::select! {
+                _ended = error.wait_for(|_| false) => {}
+                () = sleep_until(began + HEAD_START_MAX), if is_known => {}
+            }
+            why.clone_from(&error.borrow());
         }
-        let entry = all.entry(name.to_owned()).or_default();
-        let running = entry.look_up.take().filter(|it| it.has_changed().is_ok());
-        let look_up = running.map_or_else(|| begin(name.to_owned(), resolve), Ok)?;
-        (entry.look_up.insert(look_up).clone(), !entry.addresses.is_empty())
-    };
-    tokio::select! {
-        _ended = look_up.wait_for(|_| false) => {}
-        () = sleep(HEAD_START_MAX), if is_known => {}
+        Err(error) => why = Some(error.to_string()),
     }
     let known = names().get(name).map(|it| it.addresses.clone()).filter(|it| !it.is_empty());
-    let why = look_up.borrow().clone();
     known.ok_or_else(|| io::Error::other(why.as_deref().unwrap_or("its name has no address")))
+}
+
+/// Looks a name up in the background unless it is known, so that it has addresses when its name
+/// servers are down later.
+pub(crate) fn prefetch(node: &str) {
+    let is_known = names().get(node).is_some_and(|it| !it.addresses.is_empty());
+    if !is_known && !is_socket_path(node) && node.parse::<SocketAddr>().is_err() {
+        let _in_the_background = look_up(node, ask_system);
+    }
+}
+
+/// The look-up that runs, or a new one, and whether the name has addresses already.
+fn look_up(
+    name: &str,
+    resolve: fn(&str) -> io::Result<Vec<SocketAddr>>,
+) -> (io::Result<LookUp>, bool) {
+    let mut all = names();
+    if all.len() >= NAMES_MAX && !all.contains_key(name) {
+        all.pop_first();
+    }
+    let entry = all.entry(name.to_owned()).or_default();
+    let running = entry.look_up.take().filter(|it| it.error.has_changed().is_ok());
+    let look_up = running.map_or_else(|| begin(name.to_owned(), resolve), Ok);
+    entry.look_up = look_up.as_ref().ok().cloned();
+    (look_up, !entry.addresses.is_empty())
 }
 
 fn begin(
     name: String,
     resolve: fn(&str) -> io::Result<Vec<SocketAddr>>,
-) -> io::Result<watch::Receiver<Option<String>>> {
+) -> io::Result<LookUp> {
     let (error, receiver) = watch::channel(None);
     thread::Builder::new().name("look-up".to_owned()).spawn(move || match resolve(&name) {
         Ok(found) => names().entry(name).or_default().addresses = found,
         Err(failure) => _ = error.send_replace(Some(failure.to_string())),
     })?;
-    Ok(receiver)
+    Ok(LookUp { began: Instant::now(), error: receiver })
 }
 
 fn ask_system(name: &str) -> io::Result<Vec<SocketAddr>> {
@@ -175,7 +204,7 @@ mod tests {
         assert_eq!(addresses(name, fails).await.unwrap_err().to_string(), "Try again");
         assert_eq!(addresses(name, |_| Ok(vec![OLD.into()])).await.unwrap(), [OLD.into()]);
         assert_eq!(addresses(name, fails).await.unwrap(), [OLD.into()]);
-        let mut look_up = names()[name].look_up.clone().unwrap();
+        let mut look_up = names()[name].look_up.clone().unwrap().error;
         look_up.wait_for(|_| false).await.unwrap_err();
         let hangs = |_: &str| {
             ANSWER.wait();
@@ -184,11 +213,11 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(addresses(name, hangs).await.unwrap(), [OLD.into()]);
         }
-        let mut look_up = names()[name].look_up.clone().unwrap();
+        let mut look_up = names()[name].look_up.clone().unwrap().error;
         ANSWER.wait();
         look_up.wait_for(|_| false).await.unwrap_err();
         assert_eq!(addresses(name, fails).await.unwrap(), [NEW.into()]);
-        let mut look_up = names()[name].look_up.clone().unwrap();
+        let mut look_up = names()[name].look_up.clone().unwrap().error;
         look_up.wait_for(|_| false).await.unwrap_err();
         _ = addresses(name, |_| Err(io::Error::other("Name or service not known"))).await;
         assert_eq!(addresses(name, fails).await.unwrap(), [NEW.into()]);

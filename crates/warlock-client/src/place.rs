@@ -12,15 +12,17 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::command::Command;
 use crate::connection::{Alarm, Connection, Expected};
 use crate::error::{ConnectFailure, Error, is_denial};
 use crate::identity::Admission;
-use crate::link::{Link, Listener};
+use crate::link::Link;
 use crate::login::Login;
 use crate::login::address::Address;
 use crate::members::Members;
 use crate::names::open_any;
 use crate::options::Options;
+use crate::subscriber::Subscriber;
 
 /// How long a learned address is tried before the next address is tried as well.
 const HEAD_START: Duration = Duration::from_millis(50);
@@ -34,8 +36,7 @@ pub(crate) struct Dialer {
     pub(crate) expected: Expected,
     /// `None` if the client uses only the given addresses.
     pub(crate) members: Option<Arc<Members>>,
-    /// The channel that each connection subscribes to, and its listener.
-    pub(crate) subscription: Option<(Vec<u8>, Arc<dyn Listener>)>,
+    pub(crate) subscriber: Option<Arc<dyn Subscriber>>,
     /// Milliseconds of the slowest greeting, for all clients that were made from one.
     pub(crate) round_trip_ms: Arc<AtomicU64>,
 }
@@ -69,6 +70,7 @@ pub(crate) struct Seat {
     pub(crate) link: Link,
     pub(crate) admission: Admission,
     pub(crate) address: Arc<str>,
+    subscription: Option<Command>,
 }
 
 /// The index of a node, and what came of connecting to it.
@@ -122,27 +124,27 @@ impl Dialer {
         alarm: Alarm,
     ) -> Attempt {
         let (index, address) = target;
-        let login = login.current();
+        let login = login.current(self.options.connect_timeout / 2).await;
         let open = |resolved| {
             let (dialer, node) = (Arc::clone(&self), address.clone());
             let (login, alarm) = (login.clone(), alarm.clone());
             Box::pin(async move {
-                let channel = dialer.subscription.as_ref().map(|it| it.0.as_slice());
+                let subscriber = dialer.subscriber.as_deref();
                 let way = (&dialer.options, &login);
-                Connection::open((&node, resolved), way, &dialer.expected, channel, alarm).await
+                Connection::open((&node, resolved), way, &dialer.expected, subscriber, alarm).await
             })
         };
         let patience = (&alarm, self.options.connect_timeout);
         let opened = open_any(&address, serial - 1, patience, open).await;
-        let listener = self.subscription.as_ref().map(|it| Arc::clone(&it.1));
         let result = match opened {
             Ok((connection, admission)) => {
                 let took = u64::try_from(connection.round_trip.as_millis()).unwrap_or(u64::MAX);
                 self.round_trip_ms.fetch_max(took, Ordering::Relaxed);
                 let members = self.members.as_ref().filter(|_| admission.node().is_some());
                 let survey = members.and_then(|members| members.survey(&address, &login));
-                let link = Link::spawn(connection, serial, listener, survey);
-                Ok(Seat { link, admission, address: address.into() })
+                let subscription = connection.subscription.clone();
+                let link = Link::spawn(connection, serial, self.subscriber.clone(), survey);
+                Ok(Seat { link, admission, address: address.into(), subscription })
             }
             Err(reason) => Err(ConnectFailure { address, reason }),
         };
@@ -160,6 +162,7 @@ impl Place {
     pub(crate) async fn connect(&mut self, dialer: &Arc<Dialer>) -> Result<Seat, Error> {
         let route = dialer.route.as_ref().map_err(|mistake| Error::Usage(mistake))?;
         self.seat.take_if(|it| it.admission == Admission::Provisional || it.link.is_closed());
+        self.seat.take_if(|it| it.subscription != dialer.subscriber.as_ref().map(|it| it.command()));
         if let Some(seat) = &self.seat {
             return Ok(seat.clone());
         }
@@ -206,10 +209,11 @@ impl Place {
         }
     }
 
-    /// Leaves the connection with this serial for the node of `other`, which has answered instead.
+    /// Leaves the connection with this serial for that of `other`, which has answered instead.
     pub(crate) fn follow(&mut self, serial: u64, other: &Self) {
         if self.seat.take_if(|seat| seat.link.serial == serial).is_some() {
-            self.next = other.next;
+            (self.seat, self.next) = (other.seat.clone(), other.next);
+            self.attempts = self.attempts.max(other.attempts);
         }
     }
 

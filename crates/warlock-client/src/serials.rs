@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 
 use warlock_resp::Value;
 
+use crate::limits::ONCE_CALLS_MAX;
+
 /// The cluster refuses a serial that exceeds the lowest one by this much.
-const WINDOW: u64 = 4096;
+const WINDOW: u64 = ONCE_CALLS_MAX as u64;
 
 /// Numbers the exactly-once calls of one session.
 ///

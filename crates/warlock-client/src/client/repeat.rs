@@ -13,11 +13,10 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use warlock_resp::Value;
 
-use super::{Client, Deadlines, with_jitter};
+use super::{Batch, Client, Deadlines, with_jitter};
 use crate::clock;
 use crate::command::Command;
 use crate::error::Error;
-use crate::place::Dialer;
 use crate::reply::FromValue;
 
 /// Attempts that wait for a reply at a time: the first, and the latest ones.
@@ -44,20 +43,16 @@ impl Client {
     /// Executes a command that does no harm twice, on one node after the other, until one answers
     /// or the call timeout has passed.
     pub(crate) async fn repeat(&self, command: &Command) -> Repeated {
-        self.repeat_until(command, Instant::now() + self.options().call_timeout).await
+        self.repeat_until(command, self.deadline()).await
     }
 
     pub(crate) async fn repeat_until(&self, command: &Command, deadline: Instant) -> Repeated {
-        self.repeat_together(std::slice::from_ref(command), deadline).await
+        self.repeat_batch(&|| std::slice::from_ref(command).into(), deadline).await
     }
 
     /// The result is the first error, or else the last reply.
-    pub(crate) async fn repeat_together(
-        &self,
-        commands: &[Command],
-        deadline: Instant,
-    ) -> Repeated {
-        let repeated = self.repeat_all(commands, Duration::ZERO, deadline).await;
+    pub(crate) async fn repeat_batch(&self, batch: Batch<'_>, deadline: Instant) -> Repeated {
+        let repeated = self.repeat_all(batch, Duration::ZERO, deadline).await;
         let only = |replies| {
             let Value::Array(mut replies) = replies else { return replies };
             replies.pop().unwrap_or(Value::Null)
@@ -72,8 +67,8 @@ impl Client {
         commands: &[Command],
         wait: Duration,
     ) -> Result<Vec<Value>, Error> {
-        let deadline = Instant::now() + self.options().call_timeout + wait;
-        Vec::from_value(self.repeat_all(commands, wait, deadline).await.result?)
+        let deadline = self.deadline() + wait;
+        Vec::from_value(self.repeat_all(&|| commands.into(), wait, deadline).await.result?)
     }
 
     /// Records that a reply within `usual` is no reason to ask another node.
@@ -82,21 +77,22 @@ impl Client {
         self.shared.usual_ms.store(milliseconds, Ordering::Relaxed);
     }
 
-    async fn repeat_all(
+    /// The result is the first error, or else all replies as an array.
+    pub(crate) async fn repeat_all(
         &self,
-        commands: &[Command],
+        batch: Batch<'_>,
         wait: Duration,
         deadline: Instant,
     ) -> Repeated {
         let usual = Duration::from_millis(self.shared.usual_ms.load(Ordering::Relaxed));
-        let (patience, pause) = (self.shared.patience, self.options().backoff_min);
+        let (timeout, pause) = (self.node_timeout, self.options().backoff_min);
         let (mut client, mut open, mut started) = (self.clone(), Vec::<Attempt<'_>>::new(), 0);
         // When the next attempt begins, and the connection of this client that was overdue.
         let (mut next, mut overdue) = (Instant::now(), None);
         let mut was_unknown = false;
         loop {
             // An attempt with hardly any time would only give up a good connection.
-            let may_repeat = |at: Instant| started == 0 || at + patience / 4 < deadline;
+            let may_repeat = |at: Instant| started == 0 || at + timeout / 4 < deadline;
             let ended = match may_repeat(next) {
                 _ if started == 0 => None,
                 true => timeout_at(next, first_result(&mut open)).await.ok(),
@@ -111,9 +107,9 @@ impl Client {
                     open.remove(1);
                     was_unknown = true;
                 }
-                (next, started) = (Instant::now() + patience.max(usual) + wait, started + 1);
+                (next, started) = (Instant::now() + timeout.max(usual) + wait, started + 1);
                 let ends = Deadlines { sending: next.min(deadline), reply: deadline };
-                open.push(Attempt::start(&client, started, commands, ends));
+                open.push(Attempt::start(&client, started, batch, ends));
                 continue;
             };
             let (sent, is_doubtful) = (attempt.sent, was_unknown || !open.is_empty());
@@ -141,10 +137,10 @@ impl Client {
         }
     }
 
-    /// A client like this one that tries the next node first. It needs no subscription.
+    /// A client like this one that tries the next node first.
     fn elsewhere(&self) -> Self {
         let place = self.shared.place.try_lock().map(|place| place.after()).unwrap_or_default();
-        Self::of_parts(Dialer { subscription: None, ..self.dialer() }, place, self.shared.patience)
+        Self::of_parts(self.dialer(), place, self.node_timeout)
     }
 
     /// Identifies the present connection, if there is one.
@@ -165,10 +161,10 @@ impl Client {
 }
 
 impl<'a> Attempt<'a> {
-    fn start(client: &Client, number: usize, commands: &'a [Command], ends: Deadlines) -> Self {
+    fn start(client: &Client, number: usize, batch: Batch<'a>, ends: Deadlines) -> Self {
         let own = client.clone();
         let replies = Box::pin(async move {
-            let results = own.execute(commands, ends).await;
+            let results = own.execute(batch, ends).await;
             results.into_iter().collect::<Result<_, _>>().map(Value::Array)
         });
         Self { client: client.clone(), number, sent: clock::now(), replies }

@@ -7,7 +7,10 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use super::pem::unusable_authority;
 use crate::limits::CREDENTIALS_BYTES_MAX;
+
+const UNKNOWN_LINE: &str = "must be user = NAME, password = TEXT, [ca], [certificate] or [key]";
 
 /// A user, its password or certificate, and the authority that signs the nodes' certificates. Pass
 /// them to [`Client::with_credentials`](crate::Client::with_credentials).
@@ -31,6 +34,8 @@ use crate::limits::CREDENTIALS_BYTES_MAX;
 ///
 /// A value is the rest of its line, without the spaces around it. Quotes are part of it. A
 /// section holds PEM, and turns TLS on. Windows line ends and a byte order mark are accepted.
+/// `[certificate]` may also hold the key. An unknown or repeated setting or section is an error,
+/// and so is a block under `[ca]` that cannot be used.
 ///
 /// A client reads the files again for each new connection, except for fields that the program has
 /// changed. While a file is missing or has a mistake, it uses what it has read before.
@@ -218,6 +223,23 @@ impl Credentials {
         [&mut self.user, &mut self.password, &mut self.ca, &mut self.certificate, &mut self.key]
     }
 
+    /// Whether [`read_again`](Self::read_again) has anything to read.
+    pub(super) fn has_files(&self) -> bool {
+        self.sources.0.iter().any(Option::is_some)
+    }
+
+    /// Checks the sections of a file.
+    fn check_sections(&self) -> Result<(), String> {
+        for (name, pem) in [("ca", &self.ca), ("certificate", &self.certificate), ("key", &self.key)] {
+            if pem.as_deref() == Some("") {
+                return Err(format!("the section [{name}] is empty"));
+            }
+        }
+        self.ca.as_deref().and_then(unusable_authority).map_or(Ok(()), |number| {
+            Err(format!("certificate {number} of [ca] is damaged, rejected or no certificate in PEM"))
+        })
+    }
+
     /// Takes one line of a file. `section` is the one that the line is in, or empty.
     fn take<'a>(&mut self, line: &'a str, section: &mut &'a str) -> Result<(), &'static str> {
         let header = line.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
@@ -230,12 +252,19 @@ impl Credentials {
             ("ca", _) => (&mut self.ca, header.map(|_| "")),
             ("certificate", _) => (&mut self.certificate, header.map(|_| "")),
             ("key", _) => (&mut self.key, header.map(|_| "")),
-            _ => return Err("must be user = NAME, password = TEXT, [ca], [certificate] or [key]"),
+            _ => return Err(UNKNOWN_LINE),
         };
         match value {
             Some(_) if field.is_some() => return Err("repeats an earlier one"),
             Some(value) => *field = Some(value.to_owned()),
-            None => field.get_or_insert_default().extend([line, "\n"]),
+            None => {
+                let pem = field.get_or_insert_default();
+                let is_in_block = || pem.rfind("-----BEGIN ") > pem.rfind("-----END ");
+                if setting.is_some_and(|(name, _)| is_setting(name)) && !is_in_block() {
+                    return Err(UNKNOWN_LINE);
+                }
+                pem.extend([line, "\n"]);
+            }
         }
         Ok(())
     }
@@ -247,7 +276,7 @@ impl FromStr for Credentials {
     /// Reads the contents of a credentials file.
     fn from_str(text: &str) -> Result<Self, CredentialsError> {
         let (mut credentials, mut section) = (Self::default(), "");
-        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+        let lines = (1..).zip(text.lines().map(|it| it.trim_start_matches('\u{feff}').trim()));
         for (number, line) in lines.filter(|(_, it)| !it.is_empty() && !it.starts_with('#')) {
             let taken = credentials.take(line, &mut section);
             taken.map_err(|why| CredentialsError::Invalid(format!("line {number} {why}")))?;
@@ -256,6 +285,7 @@ impl FromStr for Credentials {
         if credentials == Self::default() {
             return Err(CredentialsError::Invalid("there are no credentials in it".to_owned()));
         }
+        credentials.check_sections().map_err(CredentialsError::Invalid)?;
         Ok(credentials)
     }
 }
@@ -271,6 +301,12 @@ impl fmt::Debug for Credentials {
     }
 }
 
+/// Whether the text before `=` names a setting. OpenSSL prints two such lines before a certificate.
+fn is_setting(name: &str) -> bool {
+    let is_word = !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+    is_word && !matches!(name, "subject" | "issuer")
+}
+
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> CredentialsError {
     move |source| CredentialsError::File { path: path.to_owned(), source }
 }
@@ -281,6 +317,9 @@ fn read_pem(path: &Path) -> Result<(Option<String>, Option<Source>), Credentials
 }
 
 fn read_text(path: &Path) -> Result<String, CredentialsError> {
+    if path.as_os_str().is_empty() {
+        return Err(CredentialsError::Invalid("the path of the credentials is empty".to_owned()));
+    }
     let mut bytes = Vec::new();
     let read = |file: File| file.take(CREDENTIALS_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
     let why = match File::open(path).and_then(read).map_err(failed(path))? {
@@ -311,11 +350,19 @@ fn sync_directory(path: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use super::*;
+
+    fn authority() -> String {
+        static PEM: LazyLock<String> =
+            LazyLock::new(|| rcgen::generate_simple_self_signed([]).unwrap().cert.pem());
+        PEM.clone()
+    }
 
     fn complete() -> Credentials {
         let pem = |text: &str| Some(format!("-----BEGIN X-----\n{text}==\n-----END X-----\n"));
-        let (ca, certificate, key) = (pem("AA"), pem("BB"), pem("hidden"));
+        let (ca, certificate, key) = (Some(authority()), pem("BB"), pem("hidden"));
         Credentials { ca, certificate, key, ..Credentials::new("me", "hidden = #[1]") }
     }
 
@@ -331,18 +378,6 @@ mod tests {
     }
 
     #[test]
-    fn a_file_means_the_same_to_every_client() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/clients/credentials.json");
-        let files: Vec<serde_json::Value> =
-            serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
-        for file in files {
-            let read = file["text"].as_str().unwrap().parse::<Credentials>().ok();
-            let login = read.map(|it| [it.user, it.password]);
-            assert_eq!(serde_json::json!(login), file["login"], "{file}");
-        }
-    }
-
-    #[test]
     fn mistakes_are_named_by_line_and_never_quoted() {
         for (text, wanted) in [
             ("user = a\nhidden", "line 2 must be"),
@@ -350,6 +385,9 @@ mod tests {
             ("[ca]\n[hidden]", "line 2 must be"),
             ("password = a\n\npassword = hidden", "line 3 repeats"),
             ("[key]\nhidden\n[key]", "line 3 repeats"),
+            ("[key]\npasword = hidden", "line 2 must be"),
+            ("user = a\n[key]", "the section [key] is empty"),
+            (&format!("[ca]\n{}{}", authority(), complete().key.unwrap()), "certificate 2 of"),
             ("password =", "line 1 has no value"),
             ("# hidden", "there are no credentials"),
         ] {

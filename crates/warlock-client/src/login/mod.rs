@@ -2,18 +2,21 @@
 
 pub(crate) mod address;
 pub(crate) mod credentials;
+mod origin;
 pub mod pem;
 pub mod records;
 pub(crate) mod tls;
 mod verifier;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::time::Duration;
 
 use warlock_resp::text::escape;
 
 use self::address::{Address, is_socket_path};
 use self::credentials::Credentials;
+use self::origin::Origin;
 use self::tls::Tls;
 use crate::error::is_denial;
 
@@ -31,13 +34,6 @@ pub struct Login {
     additions: Vec<Addition>,
 }
 
-/// The credentials of a login, whose files may change.
-struct Origin {
-    given: Credentials,
-    /// The last usable version, with its login if it is not the given one.
-    latest: Mutex<(Credentials, Option<Login>)>,
-}
-
 #[derive(Clone, PartialEq)]
 enum Addition {
     Address { user: Option<Vec<u8>>, password: Option<Vec<u8>> },
@@ -50,27 +46,27 @@ impl Login {
     /// # Errors
     /// What is wrong with their certificates or their key.
     pub fn new(credentials: &Credentials) -> Result<Self, &'static str> {
-        let Credentials { user, password, ca, certificate, key, .. } = credentials;
-        let wants_tls = ca.is_some() || certificate.is_some() || key.is_some();
-        let latest = Mutex::new((credentials.clone(), None));
-        Ok(Self {
-            user: user.clone().map(String::into_bytes),
-            password: password.clone().map(String::into_bytes),
-            tls: wants_tls.then(|| Tls::new(credentials)).transpose()?,
-            has_certificate: certificate.is_some(),
-            database: None,
-            origin: Some(Arc::new(Origin { given: credentials.clone(), latest })),
-            additions: Vec::new(),
-        })
+        let origin = Some(Origin::new(credentials.clone()));
+        Ok(Self { origin, ..Self::of_parts(credentials.clone(), Tls::if_wanted(credentials)?) })
     }
 
-    /// The login for a new connection, with what the files of the credentials hold now.
-    pub(crate) fn current(self) -> Self {
-        let Some(mut login) = self.origin.as_deref().and_then(Origin::changed) else { return self };
+    fn of_parts(credentials: Credentials, tls: Option<Tls>) -> Self {
+        let (user, password) = (credentials.user, credentials.password);
+        let (user, password) = (user.map(String::into_bytes), password.map(String::into_bytes));
+        let has_certificate = credentials.certificate.is_some();
+        Self { user, password, tls, has_certificate, ..Self::default() }
+    }
+
+    /// The login for a new connection, with what the files of the credentials hold now. If reading
+    /// them takes longer than `timeout`, it has their last usable version.
+    pub(crate) async fn current(self, timeout: Duration) -> Self {
+        let Some(origin) = &self.origin else { return self };
+        let Some((credentials, tls)) = origin.changed(timeout).await else { return self };
+        let mut login = Self::of_parts(credentials, tls.or(self.tls));
         for addition in self.additions {
             login.add(addition);
         }
-        Self { tls: login.tls.or(self.tls), database: self.database, ..login }
+        Self { database: self.database, ..login }
     }
 
     fn add(&mut self, addition: Addition) {
@@ -185,22 +181,6 @@ impl Login {
     }
 }
 
-impl Origin {
-    /// The login of the last usable version, if the files have ever changed. A version that has
-    /// lost its CA is not usable: it may be half written, and would trust other servers.
-    fn changed(&self) -> Option<Login> {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Ok(found) = self.given.read_again()
-            && found != latest.0
-            && (found.ca.is_some() || latest.0.ca.is_none())
-            && let Ok(login) = Login::new(&found)
-        {
-            *latest = (found, Some(login));
-        }
-        latest.1.clone()
-    }
-}
-
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let user = self.user().map(String::from_utf8_lossy);
@@ -225,7 +205,7 @@ fn only<'a, T: PartialEq + 'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::{Address, Credentials, Login};
+    use super::{Address, Credentials, Duration, Login};
 
     fn login(credentials: &Credentials, addresses: &[&str]) -> Result<Login, &'static str> {
         let addresses = Vec::from_iter(addresses.iter().map(|it| Address::parse(it).unwrap()));
@@ -255,8 +235,8 @@ mod tests {
         assert!(login(&empty, &[]).is_err(), "an empty CA is neither plain nor the system's");
     }
 
-    #[test]
-    fn a_changed_file_replaces_only_what_came_from_it() {
+    #[tokio::test]
+    async fn a_changed_file_replaces_only_what_came_from_it() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("app");
         Credentials::new("me", "old").write(&path).unwrap();
@@ -265,7 +245,11 @@ mod tests {
         let logins = [login(&read, &[]), login(&read, &["redis://:url@h"]), login(&edited, &[])];
         for text in ["user = me\npassword = new", ""] {
             std::fs::write(&path, text).unwrap();
-            let passwords = logins.clone().map(|it| it.unwrap().current().password.unwrap());
+            let mut passwords = Vec::new();
+            for login in logins.clone() {
+                let current = login.unwrap().current(Duration::from_secs(40)).await;
+                passwords.push(current.password.unwrap());
+            }
             assert_eq!(passwords.join(&b' '), b"new url own");
         }
     }

@@ -3,6 +3,7 @@
 //! The parser of rustls passes over whatever it does not know, including a first line behind a byte
 //! order mark. So it gets one section at a time, and the others are named.
 
+use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -53,6 +54,16 @@ impl Certificates {
             false => Ok(found),
         }
     }
+}
+
+/// The number, from 1, of the first section of a text that cannot be used as an authority.
+pub(super) fn unusable_authority(pem: &str) -> Option<usize> {
+    let is_usable = |section: &str| {
+        let found = Certificates::parse(format!("{BEGIN}{section}").as_bytes());
+        found.is_ok_and(|found| RootCertStore::empty().add_parsable_certificates(found.all).1 == 0)
+    };
+    let mut sections = pem.split(BEGIN).skip(1);
+    if pem.contains(BEGIN) { sections.position(|it| !is_usable(it)).map(|it| it + 1) } else { Some(1) }
 }
 
 /// The first private key in a text.

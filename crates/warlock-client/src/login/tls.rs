@@ -44,7 +44,9 @@ impl Tls {
                 builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
             }
         };
-        let mut config = match (&credentials.certificate, &credentials.key) {
+        // `warlock-admin cert issue` prints the key together with its certificate.
+        let both = credentials.certificate.as_ref().filter(|it| it.contains("PRIVATE KEY-----"));
+        let mut config = match (&credentials.certificate, credentials.key.as_ref().or(both)) {
             (None, None) => builder.with_no_client_auth(),
             (Some(chain), Some(key)) => {
                 let chain = certificates(chain).ok_or("the client certificate is not PEM")?;
@@ -68,6 +70,13 @@ impl Tls {
             config.alpn_protocols = vec![BUILT_IN_ALPN.to_vec()];
         }
         Ok(Self(Arc::new(config)))
+    }
+
+    /// As [`new`](Self::new); `None` if the credentials do not turn TLS on.
+    pub(super) fn if_wanted(credentials: &Credentials) -> Result<Option<Self>, &'static str> {
+        let Credentials { ca, certificate, key, .. } = credentials;
+        let is_wanted = ca.is_some() || certificate.is_some() || key.is_some();
+        is_wanted.then(|| Self::new(credentials)).transpose()
     }
 
     /// A session with the node at `host:port`, for a blocking socket.

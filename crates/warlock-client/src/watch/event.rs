@@ -32,7 +32,9 @@ pub struct Change {
     pub kind: ChangeKind,
     /// The name of the change in keyspace notifications, such as `set` or `rename_from`.
     pub event: String,
-    /// The new value of a string of up to 64 KiB, if the feed has values.
+    /// The new value of a string, if the feed has values. A string above 64 KiB needs
+    /// [`with_values`](crate::Watch::with_values), and may be that of a later change, whose event
+    /// follows.
     pub value: Option<Vec<u8>>,
     /// The slot of the log that made the change. A transaction or a script has one slot.
     pub slot: u64,

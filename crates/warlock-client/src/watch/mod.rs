@@ -3,7 +3,7 @@
 mod event;
 mod feeds;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -83,7 +83,8 @@ impl Client {
 }
 
 impl Watch {
-    /// Uses only a feed that has values. Without this, changes have values if the feed has them.
+    /// Uses only a feed that has values, and reads with `MGET` each string that is too long for the
+    /// feed. Without this, changes have the values that the feed has.
     pub const fn with_values(mut self) -> Self {
         self.needs_values = true;
         self
@@ -206,7 +207,36 @@ impl Watch {
             }
         }
         let event = |(id, words)| Ok((Position { id, ..after.clone() }, Event::read(words)?));
-        reply?.into_iter().map(event).collect()
+        let mut events = reply?.into_iter().map(event).collect::<Result<Vec<_>, Error>>()?;
+        if self.needs_values {
+            self.read_omitted_values(own, &mut events).await?;
+        }
+        Ok(events)
+    }
+
+    /// A feed omits a long string, and an entry does not tell it from a key of another type.
+    async fn read_omitted_values(
+        &self,
+        own: &Client,
+        events: &mut [(Position, Event)],
+    ) -> Result<(), Error> {
+        let changes = events.iter_mut().filter_map(|(_, event)| match event {
+            Event::Change(it) if it.value.is_none() && !it.kind.is_removal() => Some(it),
+            Event::Change(_) | Event::Reset(_) => None,
+        });
+        let changes = Vec::from_iter(changes.filter(|it| it.key.starts_with(&self.prefix)));
+        let keys = BTreeSet::from_iter(changes.iter().map(|it| it.key.clone()));
+        if keys.is_empty() {
+            return Ok(());
+        }
+        // Unlike `GET`, this replies with nil for another type.
+        let reads = Vec::from_iter(keys.iter().map(|key| Command::new("MGET").arg(key)));
+        let mut values = State::new();
+        for (key, reply) in keys.into_iter().zip(own.read(&reads, Duration::ZERO).await?) {
+            values.insert(key, Vec::from_value(reply)?.pop().flatten());
+        }
+        changes.into_iter().for_each(|change| change.value.clone_from(&values[&change.key]));
+        Ok(())
     }
 }
 

@@ -1,0 +1,271 @@
+//! A lock that is held: its signal of loss, its guarded commands and its release.
+
+use std::fmt;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use warlock_resp::Value;
+
+use super::request::Request;
+use super::{Lock, Mode};
+use crate::claims::Token;
+use crate::client::Client;
+use crate::clock::{self, LOOK_EVERY};
+use crate::command::Command;
+use crate::error::{Error, Loss};
+use crate::reply::FromValue;
+use crate::session::{End, Grant};
+
+/// A lock that is held, and knows how long it may be relied on.
+///
+/// When it is dropped the lock is released in the background. Call [`release`](Self::release)
+/// before the program exits, or other clients must wait for the TTL of its session.
+#[must_use = "a guard that is dropped releases its lock"]
+pub struct Guard {
+    pub(super) request: Request,
+    pub(super) mode: Mode,
+    token: Token,
+    /// The end of the longest hold, in log time.
+    hold_end: Option<Duration>,
+    /// The first loss that was seen, and its cause.
+    loss: OnceLock<(Loss, String)>,
+}
+
+impl Guard {
+    pub(super) fn new(lock: &Lock, mut request: Request, grant: Grant) -> Result<Self, Error> {
+        request.token = Some(grant.token);
+        let hold_end = lock.max_hold.map(|limit| grant.time + limit);
+        let (mode, token, loss) = (lock.mode, grant.token, OnceLock::new());
+        let guard = Self { request, mode, token, hold_end, loss };
+        match guard.left() {
+            Err(Loss::HeldTooLong) => Err(Error::Lost(Loss::HeldTooLong)),
+            _ => Ok(guard),
+        }
+    }
+
+    /// Releases the lock.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if the lock was already lost. After any other error the session keeps
+    /// trying.
+    pub async fn release(self) -> Result<(), Error> {
+        self.release_as(None).await
+    }
+
+    /// As [`release`](Self::release), with a reason of 1 to 1,024 bytes for the lock's history.
+    ///
+    /// # Errors
+    /// As for `release`; [`Error::Server`] for a reason of another length, which is left out.
+    pub async fn release_with_reason(self, reason: &str) -> Result<(), Error> {
+        self.release_as(Some(reason)).await
+    }
+
+    /// For Warlock's own programs, which stop their work before the longest hold has passed.
+    /// Makes the guard lost, so that its release is `overdue` in the history.
+    #[doc(hidden)]
+    pub fn mark_overdue(&self) {
+        self.loss.get_or_init(|| (Loss::HeldTooLong, String::new()));
+    }
+
+    /// The fencing token. Hand it to whatever the lock protects.
+    #[must_use]
+    pub const fn token(&self) -> Token {
+        self.token
+    }
+
+    /// How much longer the lock is held without another renewal, unless it is force-released; zero
+    /// if it is lost. Sends no request.
+    #[must_use]
+    pub fn remaining(&self) -> Duration {
+        self.left().map(|(left, _)| left).unwrap_or_default()
+    }
+
+    /// Whether any time [remains](Self::remaining). Once it is `false`, it stays so.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.left().is_ok()
+    }
+
+    /// Completes when the lock must not be relied on any more. Safe to cancel.
+    pub async fn lost(&self) -> Loss {
+        self.ending(Duration::ZERO).await
+    }
+
+    /// As [`lost`](Self::lost), but already when no more than `margin` remains: for work that
+    /// takes time to stop. More than half of the TTL remains while renewals succeed.
+    pub async fn ending(&self, margin: Duration) -> Loss {
+        let mut status = self.request.status.subscribe();
+        loop {
+            let left = match self.left() {
+                Ok((left, _)) if left > margin => left,
+                Ok((_, loss)) | Err(loss) => return loss,
+            };
+            let changed = timeout((left - margin).min(LOOK_EVERY), status.changed());
+            tokio::select! {
+                _ = changed => {}
+                _ = self.request.core.lease().ending(margin) => {}
+            }
+        }
+    }
+
+    /// Describes a loss of this lock with its cause, as far as that is known: the user who forced
+    /// it and the reason, the login that was refused, or the nodes that did not answer.
+    #[must_use]
+    pub fn explain(&self, loss: Loss) -> String {
+        let cause = match self.loss.get() {
+            Some((known, cause)) if *known == loss => cause.clone(),
+            _ if loss == Loss::Unconfirmed => self.request.core.lease().cause(),
+            _ => String::new(),
+        };
+        if cause.is_empty() { loss.to_string() } else { format!("{loss}: {cause}") }
+    }
+
+    /// Executes a command only if the lock is held at that moment. Pauses of this process and
+    /// errors of its clock do not affect this check. A [read](Client::is_read) takes no round of
+    /// the log, and no earlier exactly-once call that has failed takes effect after it.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if it is not; else as for [`Client::query`].
+    pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        self.require_held()?;
+        if self.client().is_read(command).await? {
+            return self.read(command).await;
+        }
+        self.conclude(self.client().call(&self.guarded(command)?).await).await
+    }
+
+    /// As [`query`](Self::query), and repeated until its outcome is known, as by
+    /// [`Client::call_once`].
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if the lock is not held; else as for [`Client::query_once`].
+    pub async fn query_once<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        self.require_held()?;
+        let client = self.client();
+        if client.is_read(command).await? {
+            return self.read(command).await;
+        }
+        let guarded = self.guarded(command)?;
+        let reply = self.request.core.calls.call(client, &guarded, client.deadline()).await;
+        self.conclude(reply).await
+    }
+
+    /// Asks the cluster whether the lock is held.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if it is not; else as for [`Client::call`].
+    pub async fn check(&self) -> Result<(), Error> {
+        match self.client().repeat(&self.command("LOCK.CHECK")).await.result {
+            Err(error) if error.code() == Some("FENCED") => Err(self.fenced().await),
+            result => result.map(drop),
+        }
+    }
+
+    pub(super) async fn read<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        let (client, deadline) = (self.client(), self.client().deadline());
+        self.require_held()?;
+        client.unsettled().settle(client, deadline).await?;
+        self.conclude(client.repeat_until(&self.guarded(command)?, deadline).await.result).await
+    }
+
+    pub(super) fn client(&self) -> &Client {
+        &self.request.core.client
+    }
+
+    /// After the longest hold, the cluster would still execute commands for a while.
+    pub(super) fn require_held(&self) -> Result<(), Error> {
+        self.left().map(drop).map_err(Error::Lost)
+    }
+
+    /// Records that the cluster has refused this guard's own token, and returns the loss.
+    pub(super) async fn fenced(&self) -> Error {
+        self.await_events().await;
+        let end = End { token: self.token, loss: Loss::Revoked, cause: String::new() };
+        self.request.status.send_modify(|status| status.enter_end(end));
+        Error::Lost(self.left().err().unwrap_or(Loss::Revoked))
+    }
+
+    /// Waits until the stream has told all that has happened to the lock so far, if it can.
+    async fn await_events(&self) {
+        if self.is_held() {
+            let _unknown = self.request.core.synchronize(self.client().deadline()).await;
+        }
+    }
+
+    /// The result of a guarded command, whose `FENCED` may be about another token.
+    async fn conclude<T: FromValue>(&self, reply: Result<Value, Error>) -> Result<T, Error> {
+        if reply.as_ref().is_err_and(|error| error.code() == Some("FENCED")) {
+            self.await_events().await;
+            self.require_held()?;
+        }
+        T::from_value(reply.map_err(|error| self.request.core.note(error))?)
+    }
+
+    async fn release_as(mut self, reason: Option<&str>) -> Result<(), Error> {
+        let held = self.require_held();
+        // Any other lost lock is released in the background, because no node may answer.
+        if held != Err(Error::Lost(Loss::HeldTooLong)) {
+            held.clone()?;
+        }
+        let release = self.release_command().args(reason.into_iter().flat_map(|it| ["REASON", it]));
+        let released = self.client().repeat(&release).await;
+        let result = match released.result.map_err(Error::or_loss) {
+            // The attempt whose reply was lost may be what has ended the grant.
+            Err(Error::Lost(Loss::Revoked)) if released.was_unknown => Ok(()),
+            result => result.map(drop),
+        };
+        self.request.is_settled = matches!(result, Ok(()) | Err(Error::Lost(_)));
+        held.and(result)
+    }
+
+    /// The time that remains and the loss that would end it, or the loss that has happened.
+    fn left(&self) -> Result<(Duration, Loss), Loss> {
+        if let Some((loss, _)) = self.loss.get() {
+            return Err(*loss);
+        }
+        let core = &self.request.core;
+        let hold = self.hold_end.map(|end| core.local_time(end).saturating_sub(clock::now()));
+        let end = self.request.status.borrow().end(self.token).cloned();
+        let loss = match (end, hold, core.lease().remaining()) {
+            (Some(end), ..) if !end.cause.is_empty() => (end.loss, end.cause),
+            (_, Some(Duration::ZERO), _) => (Loss::HeldTooLong, String::new()),
+            (.., Err(loss)) => (loss, core.lease().cause()),
+            (Some(end), ..) => (end.loss, end.cause),
+            (None, Some(hold), Ok(lease)) if hold < lease => return Ok((hold, Loss::HeldTooLong)),
+            (None, _, Ok(lease)) => return Ok((lease, Loss::Unconfirmed)),
+        };
+        Err(self.loss.get_or_init(|| loss).0)
+    }
+
+    fn guarded(&self, command: &Command) -> Result<Command, Error> {
+        self.require_held()?;
+        Ok(self.command("LOCK.GUARD").args(command.words()))
+    }
+
+    fn release_command(&self) -> Command {
+        let overdue = (self.left() == Err(Loss::HeldTooLong)).then_some("OVERDUE");
+        self.request.core.release(&self.request.name, self.token).args(overdue)
+    }
+
+    fn command(&self, name: &str) -> Command {
+        Command::new(name).arg(&self.request.name).arg(self.token.to_string())
+    }
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        // The cluster has said that the grant is over.
+        self.request.is_settled |= self.request.status.borrow().end(self.token).is_some();
+        if !self.request.is_settled {
+            self.request.release = Some(self.release_command());
+        }
+    }
+}
+
+impl fmt::Debug for Guard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (name, token) = (self.request.name.escape_ascii(), self.token);
+        write!(f, "Guard {{ name: \"{name}\", token: {token}, remaining: {:?} }}", self.remaining())
+    }
+}

@@ -1,0 +1,193 @@
+//! The lock requests of a session, as the replies and the session's stream report them.
+//!
+//! Replies and events travel on different connections, so they arrive in any order. Each request
+//! has an owner of its own, and tokens grow: the latest grant and the latest end tell its status.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+
+use crate::claims::Token;
+use crate::error::Loss;
+
+/// The requests that the application waits for or holds, by their owners.
+#[derive(Default)]
+pub(crate) struct Requests {
+    table: Mutex<Table>,
+    /// Notified when the cluster has a request that the application has given up.
+    pub(super) stray_found: Notify,
+}
+
+#[derive(Default)]
+struct Table {
+    known: HashMap<String, watch::Sender<Status>>,
+    strays: HashSet<String>,
+}
+
+/// A grant of a lock.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Grant {
+    pub(crate) token: Token,
+    /// In log time. Zero in the reply to a request without a longest hold.
+    pub(crate) time: Duration,
+}
+
+/// The end of all grants of an owner up to a token.
+#[derive(Clone, Debug)]
+pub(crate) struct End {
+    pub(crate) token: Token,
+    pub(crate) loss: Loss,
+    /// What is known beyond `loss`; empty if nothing.
+    pub(crate) cause: String,
+}
+
+/// What is known of one request.
+#[derive(Default, Debug)]
+pub(crate) struct Status {
+    granted: Option<Grant>,
+    ended: Option<End>,
+    /// The request may have left the queue, so a waiter must repeat it.
+    pub(crate) must_repeat: bool,
+    /// The user lacks the right to release or to cancel it.
+    pub(super) is_stuck: bool,
+}
+
+impl Requests {
+    /// Registers a request before it is sent.
+    pub(crate) fn register(&self, owner: &str) -> watch::Sender<Status> {
+        let status = watch::Sender::new(Status::default());
+        self.table().known.insert(owner.to_owned(), status.clone());
+        status
+    }
+
+    /// Forgets a request whose grant with the token `released` is over. Any other is a stray.
+    pub(crate) fn unregister(&self, owner: &str, released: Option<Token>) {
+        let mut table = self.table();
+        let grant = table.known.remove(owner).and_then(|status| status.borrow().grant());
+        if grant.is_some_and(|grant| Some(grant.token) > released) {
+            self.add_stray(&mut table, owner);
+        }
+    }
+
+    pub(super) fn granted(&self, owner: &str, grant: Grant) {
+        let mut table = self.table();
+        match table.known.get(owner) {
+            Some(status) => status.send_modify(|status| status.enter_grant(grant)),
+            None => self.add_stray(&mut table, owner),
+        }
+    }
+
+    /// A waiting request was withdrawn, or a grant has had this `end`.
+    pub(super) fn ended(&self, owner: &str, end: Option<End>) {
+        let mut table = self.table();
+        table.strays.remove(owner);
+        if let Some(status) = table.known.get(owner) {
+            status.send_modify(|status| {
+                status.must_repeat = true;
+                end.into_iter().for_each(|end| status.enter_end(end));
+            });
+        }
+    }
+
+    /// Enters the start of a stream: all requests, when `last` was the latest token of the cluster.
+    pub(super) fn snapshot(&self, last: Token, listed: &HashMap<String, Option<Grant>>) {
+        let mut table = self.table();
+        for (owner, status) in &table.known {
+            let (is_listed, grant) = listed.get(owner).map_or((false, None), |it| (true, *it));
+            let token = grant.map_or(last, |grant| Token(grant.token.0 - 1));
+            status.send_modify(|status| {
+                status.must_repeat |= !is_listed;
+                status.enter_end(End { token, loss: Loss::Revoked, cause: String::new() });
+                grant.into_iter().for_each(|grant| status.enter_grant(grant));
+            });
+        }
+        for owner in listed.keys() {
+            if !table.known.contains_key(owner) {
+                self.add_stray(&mut table, owner);
+            }
+        }
+    }
+
+    /// Whether any stray is left, which the caller is then to remove.
+    pub(super) fn take_strays(&self) -> bool {
+        !std::mem::take(&mut self.table().strays).is_empty()
+    }
+
+    pub(super) fn contains(&self, owner: &str) -> bool {
+        self.table().known.contains_key(owner)
+    }
+
+    pub(super) fn are_all_stuck(&self) -> bool {
+        self.table().known.values().all(|status| status.borrow().is_stuck)
+    }
+
+    fn add_stray(&self, table: &mut Table, owner: &str) {
+        table.strays.insert(owner.to_owned());
+        self.stray_found.notify_one();
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Status {
+    pub(crate) fn enter_grant(&mut self, grant: Grant) {
+        self.granted = self.granted.max(Some(grant));
+    }
+
+    pub(crate) fn enter_end(&mut self, end: End) {
+        // A later snapshot would only hide the cause of a grant that is known to be over.
+        let is_over = self.granted.is_some() && self.grant().is_none();
+        let is_later = self.ended.as_ref().is_none_or(|known| known.token < end.token);
+        if is_later {
+            let known = self.ended.take().filter(|_| is_over && end.cause.is_empty());
+            self.ended = Some(End { token: end.token, ..known.unwrap_or(end) });
+        }
+    }
+
+    /// The end of the grant with this token, if one is known.
+    pub(crate) fn end(&self, token: Token) -> Option<&End> {
+        self.ended.as_ref().filter(|end| end.token >= token)
+    }
+
+    /// The grant that holds, for all that is known.
+    pub(crate) fn grant(&self) -> Option<Grant> {
+        self.granted.filter(|grant| self.end(grant.token).is_none())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, End, Grant, HashMap, Loss, Requests, Token};
+
+    const fn grant(token: u64) -> Grant {
+        Grant { token: Token(token), time: Duration::ZERO }
+    }
+
+    #[test]
+    fn a_grant_that_arrives_after_its_end_does_not_hold() {
+        let requests = Requests::default();
+        let status = requests.register("me");
+        let forced = End { token: Token(7), loss: Loss::Revoked, cause: "forced".to_owned() };
+        requests.ended("me", Some(forced));
+        requests.granted("me", grant(7));
+        requests.snapshot(Token(8), &HashMap::new());
+        assert_eq!(status.borrow().end(Token(7)).unwrap().cause, "forced");
+        requests.granted("me", grant(9));
+        assert_eq!(status.borrow().grant(), Some(grant(9)));
+    }
+
+    #[test]
+    fn a_snapshot_ends_only_the_grants_that_it_could_have_listed() {
+        for (token, is_held) in [(7, false), (8, true)] {
+            let requests = Requests::default();
+            let status = requests.register("me");
+            requests.snapshot(Token(7), &HashMap::new());
+            status.send_modify(|status| status.enter_grant(grant(token)));
+            assert_eq!(status.borrow().grant().is_some(), is_held);
+        }
+    }
+}
