@@ -107,8 +107,7 @@ impl Connection {
         let (parser, input) = (ReplyParser::new(options.reply_limits), BytesMut::new());
         let (is_tls, began) = (login.tls_for(node).is_some(), Instant::now());
         let round_trip = Duration::ZERO;
-        let mut connection =
-            Self { stream, is_tls, parser, input, subscription: None, round_trip };
+        let mut connection = Self { stream, is_tls, parser, input, subscription: None, round_trip };
         let delay = if login.auth().is_some() { LOGIN_DELAY_MAX } else { Duration::ZERO };
         let greeted =
             alarm.watch(due + delay, connection.greet(options, login), &silence).await??;
@@ -167,7 +166,8 @@ impl Connection {
         }
         self.send(&commands).await?;
         let reply = self.reply().await?;
-        let reply = if let Value::Error(text) = reply { Err(Error::from_reply(text)) } else { Ok(reply) };
+        let reply =
+            if let Value::Error(text) = reply { Err(Error::from_reply(text)) } else { Ok(reply) };
         let unread = if reply.is_err() { commands.len() - 1 } else { 0 };
         subscriber.begin(&commands[0], reply).map_err(|error| match error.is_passing() {
             true => format!("{NO_MAJORITY} it runs, but has no master"),

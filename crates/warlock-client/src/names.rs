@@ -95,10 +95,7 @@ fn look_up(
     (look_up, !entry.addresses.is_empty())
 }
 
-fn begin(
-    name: String,
-    resolve: fn(&str) -> io::Result<Vec<SocketAddr>>,
-) -> io::Result<LookUp> {
+fn begin(name: String, resolve: fn(&str) -> io::Result<Vec<SocketAddr>>) -> io::Result<LookUp> {
     let (error, receiver) = watch::channel(None);
     thread::Builder::new().name("look-up".to_owned()).spawn(move || match resolve(&name) {
         Ok(found) => names().entry(name).or_default().addresses = found,

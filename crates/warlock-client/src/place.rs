@@ -162,7 +162,8 @@ impl Place {
     pub(crate) async fn connect(&mut self, dialer: &Arc<Dialer>) -> Result<Seat, Error> {
         let route = dialer.route.as_ref().map_err(|mistake| Error::Usage(mistake))?;
         self.seat.take_if(|it| it.admission == Admission::Provisional || it.link.is_closed());
-        self.seat.take_if(|it| it.subscription != dialer.subscriber.as_ref().map(|it| it.command()));
+        self.seat
+            .take_if(|it| it.subscription != dialer.subscriber.as_ref().map(|it| it.command()));
         if let Some(seat) = &self.seat {
             return Ok(seat.clone());
         }

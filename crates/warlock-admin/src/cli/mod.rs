@@ -132,9 +132,15 @@ pub(crate) enum Stored {
 }
 
 impl LoginFlags {
+    /// The path of the credentials file. An empty variable is one that is not set.
+    pub(crate) fn file(&self) -> Option<&OsString> {
+        let is_unset = std::env::var_os("WARLOCK_CREDENTIALS").is_some_and(|it| it.is_empty());
+        self.credentials.as_ref().filter(|path| !(path.is_empty() && is_unset))
+    }
+
     /// Whether a flag or its variable says how to log in.
     pub(crate) fn is_given(&self) -> bool {
-        let has_file = self.credentials.as_ref().is_some_and(|it| !it.is_empty());
+        let has_file = self.file().is_some();
         has_file || self.tls_ca.is_some() || self.tls_cert.is_some()
     }
 }

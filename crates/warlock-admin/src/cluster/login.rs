@@ -66,9 +66,7 @@ pub(crate) fn credentials(flags: &LoginFlags) -> Result<Credentials, Failure> {
     if let Stored::Used(credentials) = &flags.stored {
         return Ok(credentials.clone());
     }
-    // An empty variable is one that is not set.
-    let file = flags.credentials.as_ref().filter(|path| !path.is_empty());
-    let credentials = file.map(Credentials::read).transpose().map_err(unusable)?;
+    let credentials = flags.file().map(Credentials::read).transpose().map_err(unusable)?;
     let certificate = flags.tls_cert.as_deref().zip(flags.tls_key.as_deref());
     with_files(credentials.unwrap_or_default(), flags.tls_ca.as_deref(), certificate)
 }

@@ -89,7 +89,8 @@ impl Client {
         let (mut client, mut open, mut started) = (self.clone(), Vec::<Attempt<'_>>::new(), 0);
         // When the next attempt begins, and the connection of this client that was overdue.
         let (mut next, mut overdue) = (Instant::now(), None);
-        let mut was_unknown = false;
+        // What a node has said tells more than a later failure to connect.
+        let (mut was_unknown, mut refusal) = (false, None);
         loop {
             // An attempt with hardly any time would only give up a good connection.
             let may_repeat = |at: Instant| started == 0 || at + timeout / 4 < deadline;
@@ -124,6 +125,11 @@ impl Client {
                     self.follow(overdue, &attempt.client);
                     return Repeated { result, sent, was_unknown: is_doubtful };
                 }
+            };
+            let error = match error {
+                Error::Refused(_) => refusal.insert(error).clone(),
+                Error::Connect { .. } if !error.is_tls() => refusal.clone().unwrap_or(error),
+                error => error,
             };
             let is_hidden = was_unknown && !error.is_unknown();
             was_unknown |= error.is_unknown();

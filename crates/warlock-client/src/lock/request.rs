@@ -123,7 +123,11 @@ impl Request {
                     let pause = self.core.pause(&error);
                     if wait.is_over(Instant::now() + pause) {
                         let is_told = error.is_passing();
-                        return Err(if is_told { error } else { Error::Refused(error.to_string()) });
+                        return Err(if is_told {
+                            error
+                        } else {
+                            Error::Refused(error.to_string())
+                        });
                     }
                     sleep(pause).await;
                 }

@@ -91,7 +91,9 @@ impl Guard {
         let result = match outcome.as_str() {
             "COMMITTED" => Vec::from_value(next()),
             "FENCED" => Err(self.fenced().await),
-            "ABORTED" => Err(failure(writes, usize::from_value(next())?, next(), "nothing is written")),
+            "ABORTED" => {
+                Err(failure(writes, usize::from_value(next())?, next(), "nothing is written"))
+            }
             "PARTIAL" => {
                 let (number, replies) = (usize::from_value(next())?, Vec::from_value(next())?);
                 let reply = replies.into_iter().nth(number.saturating_sub(1));

@@ -230,13 +230,17 @@ impl Credentials {
 
     /// Checks the sections of a file.
     fn check_sections(&self) -> Result<(), String> {
-        for (name, pem) in [("ca", &self.ca), ("certificate", &self.certificate), ("key", &self.key)] {
+        for (name, pem) in
+            [("ca", &self.ca), ("certificate", &self.certificate), ("key", &self.key)]
+        {
             if pem.as_deref() == Some("") {
                 return Err(format!("the section [{name}] is empty"));
             }
         }
         self.ca.as_deref().and_then(unusable_authority).map_or(Ok(()), |number| {
-            Err(format!("certificate {number} of [ca] is damaged, rejected or no certificate in PEM"))
+            Err(format!(
+                "certificate {number} of [ca] is damaged, rejected or no certificate in PEM"
+            ))
         })
     }
 
@@ -303,7 +307,8 @@ impl fmt::Debug for Credentials {
 
 /// Whether the text before `=` names a setting. OpenSSL prints two such lines before a certificate.
 fn is_setting(name: &str) -> bool {
-    let is_word = !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+    let is_word =
+        !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
     is_word && !matches!(name, "subject" | "issuer")
 }
 

@@ -63,7 +63,11 @@ pub(super) fn unusable_authority(pem: &str) -> Option<usize> {
         found.is_ok_and(|found| RootCertStore::empty().add_parsable_certificates(found.all).1 == 0)
     };
     let mut sections = pem.split(BEGIN).skip(1);
-    if pem.contains(BEGIN) { sections.position(|it| !is_usable(it)).map(|it| it + 1) } else { Some(1) }
+    if pem.contains(BEGIN) {
+        sections.position(|it| !is_usable(it)).map(|it| it + 1)
+    } else {
+        Some(1)
+    }
 }
 
 /// The first private key in a text.

@@ -66,8 +66,19 @@ impl Core {
         let stream = Arc::new(Stream::new(id, Lease::until(sent + usable(ttl))));
         let (task, renewed, owners, is_closing) = Default::default();
         let (renewer, calls) = (client.subscribing(stream.clone()), Calls::new(id));
-        let core =
-            Self { id, ttl, client, renewer, stream, calls, keeper, task, renewed, owners, is_closing };
+        let core = Self {
+            id,
+            ttl,
+            client,
+            renewer,
+            stream,
+            calls,
+            keeper,
+            task,
+            renewed,
+            owners,
+            is_closing,
+        };
         let core = Arc::new(core);
         match core.synchronize(deadline).await {
             // After a long pause of this process, the caller gets a session that is lost.
@@ -209,7 +220,8 @@ impl Core {
                 }
             }
             if self.lease().cause().is_empty() {
-                self.lease().blame(format!("no answer from {}", self.client.addresses().join(", ")));
+                self.lease()
+                    .blame(format!("no answer from {}", self.client.addresses().join(", ")));
             }
             let began = clock::now();
             match self.renew(self.client.deadline()).await {

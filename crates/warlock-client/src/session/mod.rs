@@ -53,10 +53,18 @@ impl Client {
     /// As for [`call`](Self::call); [`Error::Usage`] for a TTL beyond the [limits](crate::limits),
     /// and for a cluster that [needs an upgrade](Error::needs_upgrade).
     pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
+        self.session_within(ttl, self.options().call_timeout).await
+    }
+
+    /// As [`session`](Self::session), within `timeout`.
+    ///
+    /// # Errors
+    /// As for `session`.
+    pub async fn session_within(&self, ttl: Duration, timeout: Duration) -> Result<Session, Error> {
         if !(SESSION_TTL_MIN..=SESSION_TTL_MAX).contains(&ttl) {
             return Err(Error::Usage("the TTL of a session is from 100 ms to a day"));
         }
-        let first = Core::open(self, ttl, self.deadline()).await?;
+        let first = Core::open(self, ttl, Instant::now() + timeout).await?;
         let (current, (replacing, is_closed)) = (Mutex::new(first.clone()), Default::default());
         Ok(Session(Arc::new(Shared { first, current, replacing, is_closed })))
     }

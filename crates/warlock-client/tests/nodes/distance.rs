@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use warlock_client::{Client, Command, Options, Token};
 
 use crate::locks::usual;
-use crate::node::{Act, Node, PATIENCE, reply};
+use crate::node::{Act, HELLO, Node, PATIENCE, reply};
 
 /// A session with this TTL asks another node after half a second.
 const TTL: Duration = Duration::from_secs(4);
@@ -18,7 +18,7 @@ async fn far(command: &'static str) -> Node {
     let (gate, is_asked) = (Arc::new(Semaphore::new(0)), AtomicBool::new(false));
     let node = Node::start_raw(move |arguments| {
         let act = match arguments[0].as_slice() {
-            b"HELLO" => reply("%1\r\n+server\r\n+redis\r\n"),
+            b"HELLO" => reply(HELLO),
             _ => usual(arguments),
         };
         if arguments[0] != command.as_bytes() {
@@ -47,18 +47,18 @@ async fn a_late_greeting_counts() {
 
 #[tokio::test]
 async fn a_late_reply_to_a_session_counts() {
-    for command in ["SUBSCRIBE", "SESSION.OPEN", "LOCK.ACQUIRE"] {
+    for command in ["SESSION.WATCH", "SESSION.OPEN", "LOCK.ACQUIRE"] {
         let node = far(command).await;
         let session = impatient(&[&node]).session(TTL).await.unwrap();
-        let guard = session.lock("job").try_acquire().await.unwrap();
-        assert_eq!(guard.unwrap().token(), Token(7), "{command}");
+        let guard = session.lock("job").wait().await.unwrap();
+        assert_eq!(guard.token(), Token(7), "{command}");
     }
 }
 
 #[tokio::test]
 async fn a_session_moves_to_the_node_that_answers_in_place_of_a_silent_one() {
     let silent = Node::start(|arguments| match arguments[0].as_slice() {
-        b"LOCK.ACQUIRE" | b"SESSION.INFO" => Act::Silence,
+        b"LOCK.ACQUIRE" => Act::Silence,
         _ => usual(arguments),
     });
     let (silent, other) = (silent.await, Node::start(usual).await);

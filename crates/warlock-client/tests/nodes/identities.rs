@@ -11,7 +11,7 @@ use crate::node::{Act, Node, client, one_attempt, reply};
 type Occupant = Arc<Mutex<(&'static str, u64)>>;
 
 /// A node that answers `GET`, enters the cluster `a` on `ENTER`, closes on `CLOSE`, and lacks a
-/// majority for a subscription.
+/// majority for a session.
 async fn node(cluster: &'static str, id: u64) -> (Node, Occupant) {
     let occupant = Arc::new(Mutex::new((cluster, id)));
     let shared = Arc::clone(&occupant);
@@ -27,7 +27,7 @@ async fn node(cluster: &'static str, id: u64) -> (Node, Occupant) {
             reply("+OK\r\n")
         }
         b"CLOSE" => Act::Close,
-        b"SUBSCRIBE" => reply("-CLUSTERDOWN no master\r\n"),
+        b"SESSION.OPEN" => reply("-CLUSTERDOWN no master\r\n"),
         _ => reply("+OK\r\n"),
     });
     (node.await, occupant)

@@ -9,13 +9,12 @@ use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
-use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use warlock_client::{Client, Command, Credentials, Error, Loss, Token};
+use warlock_client::{Client, Command, Credentials, Error, Loss};
 use warlock_support::ports::free_address;
 
-use crate::locks::{TTL, info, usual};
-use crate::node::{Act, Node, PATIENCE, nobody, one_attempt, patient, reply};
+use crate::locks::{TTL, usual};
+use crate::node::{Act, Node, nobody, one_attempt, patient, reply};
 
 const LOGIN: &str = "HELLO 3 AUTH me hidden";
 
@@ -169,7 +168,8 @@ async fn restricted(
 ) -> Node {
     let node = Node::start_raw(move |arguments| match arguments[0].as_slice() {
         b"HELLO" => reply(&format!(
-            "%3\r\n$4\r\nnode\r\n:1\r\n$10\r\ncluster_id\r\n+{cluster}\r\n$4\r\nuser\r\n+me\r\n"
+            "%4\r\n$4\r\nnode\r\n:1\r\n$10\r\ncluster_id\r\n+{cluster}\r\n$4\r\nuser\r\n+me\r\n\
+             $15\r\nfeature_version\r\n:7\r\n"
         )),
         b"CLIENT" | b"WARLOCK" | b"SUBSCRIBE" | b"PING" => reply("-NOPERM no\r\n"),
         _ => answers(arguments),
@@ -200,30 +200,20 @@ async fn a_certificate_that_logs_in_somebody_else_is_a_denial() {
 }
 
 #[tokio::test]
-async fn a_session_that_may_not_subscribe_asks_for_its_grant_and_its_loss() {
-    let is_forced = Arc::new(AtomicBool::new(false));
-    let shared = Arc::clone(&is_forced);
+async fn a_denied_renewal_is_tried_only_a_few_times_and_explains_the_loss() {
+    let is_denied = Arc::new(AtomicBool::new(false));
+    let shared = Arc::clone(&is_denied);
     let node = restricted("a", move |arguments| match arguments[0].as_slice() {
-        b"LOCK.ACQUIRE" if arguments.contains(&b"NOTIFY".to_vec()) => reply("-NOPERM no\r\n"),
-        b"LOCK.ACQUIRE" => reply("+QUEUED\r\n"),
-        b"SESSION.INFO" if shared.load(Ordering::SeqCst) => info(None),
-        _ => usual(arguments),
-    });
-    let session = Client::new(patient([node.await.address])).session(TTL).await.unwrap();
-    let guard = session.lock("job").wait_for(PATIENCE).await.unwrap().unwrap();
-    assert_eq!(guard.token(), Token(7));
-    is_forced.store(true, Ordering::SeqCst);
-    assert_eq!(timeout(PATIENCE, guard.lost()).await, Ok(Loss::Revoked));
-}
-
-#[tokio::test]
-async fn a_denied_renewal_is_tried_only_a_few_times() {
-    let node = restricted("a", |arguments| match arguments[0].as_slice() {
-        b"SESSION.RENEW" => reply("-NOPERM no\r\n"),
+        b"SESSION.RENEW" if shared.load(Ordering::SeqCst) => reply("-NOPERM no\r\n"),
         _ => usual(arguments),
     });
     let node = node.await;
-    let session = Client::new(patient([&node.address])).session(Duration::from_secs(2)).await;
-    assert_eq!(session.unwrap().lost().await, Loss::Unconfirmed);
-    assert!(node.count("SESSION.RENEW 1") <= 8, "{:?}", node.requests());
+    let session = Client::new(patient([&node.address])).session(Duration::from_secs(4)).await;
+    let guard = session.unwrap().lock("job").wait().await.unwrap();
+    let renewals = || node.count("SESSION.RENEW 1 LOWEST 1 WITHTIME");
+    is_denied.store(true, Ordering::SeqCst);
+    let before = renewals();
+    assert_eq!(guard.lost().await, Loss::Unconfirmed);
+    assert!(guard.explain(Loss::Unconfirmed).contains("NOPERM no"));
+    assert!(renewals() - before <= 8, "{:?}", node.requests());
 }

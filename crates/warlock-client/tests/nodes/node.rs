@@ -7,6 +7,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
+use tokio::task::yield_now;
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use warlock_client::{Client, Options};
 use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
@@ -14,6 +16,9 @@ use warlock_support::ports::free_address;
 
 /// Nothing in these tests takes longer, unless it never happens.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
+
+/// The reply to `HELLO` of a node that names no cluster.
+pub(crate) const HELLO: &str = "%1\r\n$15\r\nfeature_version\r\n:7\r\n";
 
 /// What the node does with one request.
 pub(crate) enum Act {
@@ -46,7 +51,7 @@ impl Node {
     /// A node that answers the greeting properly, and everything else as `answers` says.
     pub(crate) async fn start(answers: impl Fn(&[Vec<u8>]) -> Act + Send + Sync + 'static) -> Self {
         Self::start_raw(move |arguments| match arguments[0].as_slice() {
-            b"HELLO" => reply("%1\r\n+server\r\n+redis\r\n"),
+            b"HELLO" => reply(HELLO),
             b"CLIENT" | b"WARLOCK" => reply("+OK\r\n"),
             _ => answers(arguments),
         })
@@ -89,6 +94,16 @@ impl Node {
     pub(crate) fn count(&self, request: &str) -> usize {
         let requests = self.requests.lock().unwrap();
         requests.iter().filter(|it| it.join(&b' ') == request.as_bytes()).count()
+    }
+
+    /// Waits for a request that begins with these words.
+    pub(crate) async fn await_request(&self, wanted: &str) {
+        let seen = timeout(PATIENCE, async {
+            while !self.requests().iter().any(|request| request.starts_with(wanted)) {
+                yield_now().await;
+            }
+        });
+        assert!(seen.await.is_ok(), "no {wanted} in {:?}", self.requests());
     }
 
     /// Every request so far but the greetings, as words.
@@ -162,7 +177,7 @@ async fn serve(
             Act::Drip(bytes) => {
                 for byte in bytes {
                     stream.write_all(&[byte]).await.ok()?;
-                    tokio::task::yield_now().await;
+                    yield_now().await;
                 }
             }
             Act::ReplyAndClose(bytes) => {

@@ -3,7 +3,6 @@
 mod admin;
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::runtime::Builder;
@@ -13,8 +12,6 @@ use warlock_client::{
     Change, ChangeKind, Client, Command, Credentials, Error, Event, Options, Position, Reset,
     Section, State, Value, Watcher,
 };
-use warlock_node::client::command_table;
-use warlock_store::{Class, CommandSpec, Flag};
 use warlock_tests::{Cluster, PATIENCE, Secured};
 
 fn run<T>(test: impl Future<Output = T>) -> T {
@@ -129,8 +126,8 @@ fn exactly_once_calls_outlast_their_session_and_work_under_a_lock() {
     let next = || Ok(counted.replace(counted.get() + 1) + 1_u64);
     run(async {
         assert_eq!(client.query_once(&count).await, next());
-        let lane = client.sessions().await.unwrap()[0].id;
-        send(&client, &format!("SESSION.CLOSE {lane}")).await;
+        let session = client.sessions().await.unwrap()[0].id;
+        send(&client, &format!("SESSION.CLOSE {session}")).await;
         assert_eq!(client.query_once(&count).await, next());
         let error = client.call_once(&command("LPOP n")).await.unwrap_err();
         assert!(error.to_string().starts_with("WRONGTYPE"), "{error}");
@@ -158,7 +155,7 @@ fn a_section_commits_its_writes_with_the_release_or_not_at_all() {
         let section = async |lines: &[&str], is_forced| {
             let body = async |section: &mut Section| {
                 for line in lines.iter().map(|it| command(it)) {
-                    match line.is_read() {
+                    match client.is_read(&line).await? {
                         true => drop(section.read::<Value>(&line).await?),
                         false => section.write(line),
                     }
@@ -170,23 +167,29 @@ fn a_section_commits_its_writes_with_the_release_or_not_at_all() {
         assert_eq!(section(&["GET n", "INCR n", "HSET a f v", "HGET b f"], false).await, Ok(()));
         assert!(matches!(section(&["INCR n", "MGET a n"], false).await, Err(Error::Usage(_))));
         assert!(matches!(section(&["INCR n"], true).await, Err(Error::Lost(_))));
-        assert!(matches!(section(&["INCR n", "SET"], false).await, Err(Error::Refused(_))));
-        assert!(matches!(section(&["INCR a", "INCR n"], false).await, Err(Error::Server(_))));
-        assert_eq!(client.query(&command("GET n")).await, Ok(2_u64));
+        assert!(matches!(section(&["INCR n", "SET"], false).await, Err(Error::Server(_))));
+        let error = section(&["INCR n", "INCR a"], false).await.unwrap_err().to_string();
+        assert!(error.starts_with("WRONGTYPE") && error.contains("(write 2, INCR;"), "{error}");
+        assert_eq!(client.query(&command("GET n")).await, Ok(1_u64));
+
+        lock.wait().await.unwrap().release_with_reason("all done").await.unwrap();
+        let history = command("LOCK.HISTORY job");
+        while !client.query::<String>(&history).await.unwrap().contains("all done") {
+            tokio::task::yield_now().await;
+        }
     });
 }
 
 #[test]
-fn the_client_knows_which_commands_only_read() {
-    let only_reads = |it: &CommandSpec| it.class == Class::Read || it.has_flag(Flag::ReadOnly);
-    let differing = command_table().iter().filter(|spec| {
-        let is_read = match spec.subcommands {
-            [] => only_reads(spec),
-            all => all.iter().all(only_reads),
-        };
-        let is_internal = ["etcd.", "shared."].iter().any(|it| spec.name.starts_with(it));
-        Command::new(spec.name).is_read() != (is_read && !is_internal)
+fn a_watch_reads_a_string_that_is_too_long_for_its_feed() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let (client, long) = (Client::new(options(&cluster, 1)), vec![b'x'; 64 * 1024 + 1]);
+    run(async {
+        let mut watcher = client.watch("a:").with_values().start().await.unwrap();
+        client.call(&command("SET a:long").arg(&long)).await.unwrap();
+        send(&client, "EXPIRE a:long 600; RPUSH a:list x; SET a:short 1; DEL a:short").await;
+        for value in [Some(&long[..]), Some(&long[..]), None, Some(b"1"), None] {
+            assert_eq!(change(&mut watcher).await.value.as_deref(), value);
+        }
     });
-    let differing = BTreeSet::from_iter(differing.map(|it| it.name));
-    assert_eq!(differing, BTreeSet::from(["lolwut", "pubsub", "time"]), "these are not about data");
 }

@@ -5,6 +5,8 @@ mod etcd;
 mod family;
 mod history;
 mod hold;
+mod holder;
+mod legacy;
 mod program;
 mod run;
 mod start;

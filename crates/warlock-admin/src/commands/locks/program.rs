@@ -9,11 +9,10 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 use tokio::time::{sleep, timeout};
-use warlock_client::Guard;
 
 use super::channel::{Channel, Order, Report, now};
 use super::family::{adopt_orphans, descendants, group_of, kill_descendants, own_id};
-use super::hold::Hold;
+use super::holder::Grant;
 use super::watchdog::{DYING_MAX, KILL_PAUSE, NAME};
 use crate::cli::LockRequest;
 use crate::commands::signals::STOPPING;
@@ -53,23 +52,23 @@ impl Program {
         Ok(Self { watchdog, channel, bystanders, is_over: false })
     }
 
-    /// Has the watchdog start the program, and kill it `margin` before the guard expires.
-    pub(super) async fn start(&mut self, request: &LockRequest, guard: &Guard, margin: Duration) {
+    /// Has the watchdog start the program, and kill it `margin` before the grant expires.
+    pub(super) async fn start(&mut self, request: &LockRequest, grant: &Grant, margin: Duration) {
         let order = Order {
             command: request.command.clone(),
             lock: request.name.clone(),
-            token: guard.token().0,
+            token: grant.token().0,
             address: std::env::var_os("WARLOCK_ADDR"),
-            deadline: deadline(guard, margin),
+            deadline: deadline(grant, margin),
         };
         self.channel.send(&order).await;
     }
 
     /// Renews the deadline until the watchdog reports something. `None` if it is gone. Safe to
     /// cancel.
-    pub(super) async fn feed(&mut self, hold: &Hold<'_>, margin: Duration) -> Option<Report> {
+    pub(super) async fn feed(&mut self, grant: &Grant, margin: Duration) -> Option<Report> {
         loop {
-            let deadline = deadline(hold.guard, margin).min(hold.kill_time());
+            let deadline = deadline(grant, margin);
             // A suspended watchdog reads nothing, and its socket fills up.
             let _full = timeout(margin, self.channel.send(&deadline)).await;
             if let Ok(report) = timeout(margin, self.channel.receive()).await {
@@ -122,6 +121,6 @@ impl Program {
     }
 }
 
-fn deadline(guard: &Guard, margin: Duration) -> Duration {
-    now() + guard.remaining().saturating_sub(margin)
+fn deadline(grant: &Grant, margin: Duration) -> Duration {
+    now() + grant.remaining().saturating_sub(margin)
 }

@@ -1,19 +1,19 @@
 //! `lock`: runs a program only while a lock is held.
 
-use std::future::pending;
 use std::io;
 use std::process::{self, ExitCode};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::json;
-use tokio::time::{sleep, timeout};
-use warlock_client::{Client, Error, Guard, LockInfo, Loss, Options, Session};
+use tokio::time::timeout;
+use warlock_client::{Client, Error, Loss, Options};
 use warlock_errors::ErrorCode;
 use warlock_resp::text::escape;
 
-use super::channel::Report;
+use super::channel::{Report, now};
 use super::hold::Hold;
+use super::holder::{FAILOVER_MAX, Grant, Holder, WARNING_PARTS};
 use super::program::Program;
 use super::watchdog::FORWARDED;
 use crate::cli::LockRequest;
@@ -23,20 +23,14 @@ use crate::output::failure::Failure;
 
 /// The program is killed when one part in this many of the TTL is left: dying takes time too.
 const KILL_PARTS: u32 = 20;
-/// It gets SIGTERM when one part in this many is left.
-const WARNING_PARTS: u32 = 4;
-/// Pause before a waiter that has lost its session opens another.
-const REOPEN_PAUSE: Duration = Duration::from_millis(200);
-/// How long to wait for the cluster before exiting, besides the time that it usually takes.
-const FAILOVER_MAX: Duration = Duration::from_secs(2);
 /// How long to ask why a lock was lost.
 const EXPLANATION_MAX: Duration = Duration::from_millis(500);
 
-/// How the wait for the lock has ended.
-enum Waited {
-    Granted(Guard),
-    NotGranted,
-    Interrupted(Signal),
+/// How the program has ended.
+enum Ending {
+    Finished(ExitCode),
+    /// The lock was lost, with a message that says why.
+    Stopped(Loss, String),
 }
 
 /// Waits for the lock, runs the program, and releases the lock.
@@ -50,112 +44,71 @@ pub(super) async fn run(
     }
     let mut signals = Signals::catch(&FORWARDED).map_err(|error| not_started(&error))?;
     let client = client.with_options(Options { name: Some(name()), ..client.options().clone() });
-    let began = Instant::now();
-    let mut session = tokio::select! {
-        session = client.session(request.ttl) => session?,
+    let (client, began) = (client.with_discovery(true), now());
+    let mut holder = tokio::select! {
+        holder = Holder::open(request, &client) => holder?,
         signal = signals.next() => return Ok(ended_by(signal.as_raw()).into()),
     };
-    // Opening the session took a connection and two writes. No later request needs more.
-    let usual = began.elapsed();
+    // Opening the session took two connections and three writes. No later request needs more.
+    let usual = now() - began;
     output.progress(&format!("waiting for the lock {}", request.name));
+    let end = request.wait.map(|wait| began.saturating_add(wait));
     let waited = tokio::select! {
-        waited = acquire(request, &client, &mut session, output) => waited,
-        () = wait_limit(request) => Ok(Waited::NotGranted),
-        signal = signals.next() => Ok(Waited::Interrupted(signal)),
+        waited = holder.acquire(request, end, output) => Ok(waited),
+        signal = signals.next() => Err(signal),
     };
     output.progress_end();
-    let mut held = None;
+    let (mut held, mut loss) = (None, None);
     let result = match waited {
-        Ok(Waited::NotGranted) => Err(not_granted(request, &client, usual).await),
-        Ok(Waited::Granted(guard)) => {
-            let guard = held.insert(guard);
+        Ok(Ok(None)) => Err(not_granted(request, &client, usual).await),
+        Ok(Ok(Some(grant))) => {
+            let grant = held.insert(grant);
             if output.json {
-                output.remark("", &json!({ "lock": request.name, "token": guard.token().0 }));
+                output.remark("", &json!({ "lock": request.name, "token": grant.token().0 }));
             }
-            supervise(request, guard, usual, &mut signals, output).await
+            match supervise(request, grant, &mut signals, output).await {
+                Ok(Ending::Finished(code)) => Ok(code),
+                Ok(Ending::Stopped(reason, why)) => {
+                    Err(stopped(grant, *loss.insert(reason), &why, usual).await)
+                }
+                Err(failure) => Err(failure),
+            }
         }
-        Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw()).into()),
-        Err(failure) => Err(failure),
-    };
-    let end = async {
-        // The history would show a lock that ends with its session as lost.
-        if let (Some(guard), Ok(_)) = (held, &result) {
-            let _ends_with_session = guard.release().await;
+        Ok(Err(Error::Lost(reason))) => {
+            Err(Failure::new(ErrorCode::LockLost, format!("the program was not started: {reason}")))
         }
-        session.close().await
+        Ok(Err(error)) => Err(error.into()),
+        Err(signal) => Ok(ended_by(signal.as_raw()).into()),
     };
     // If the requests are lost, the session expires with its TTL.
     tokio::select! {
-        _closed = timeout(FAILOVER_MAX + usual, end) => {}
+        _closed = timeout(FAILOVER_MAX + usual, holder.close(held, loss)) => {}
         _ = signals.next() => {}
     }
     result
 }
 
-/// Waits for the lock. A session that holds nothing yet is replaced if it is lost.
-async fn acquire(
-    request: &LockRequest,
-    client: &Client,
-    session: &mut Session,
-    output: &Output,
-) -> Result<Waited, Failure> {
-    let mut reported = None;
-    loop {
-        let lock = session.lock(&request.name).permits(request.permits.unwrap_or(1));
-        let lock = if request.shared { lock.shared() } else { lock };
-        if request.wait == Some(Duration::ZERO) {
-            return Ok(lock.try_acquire().await?.map_or(Waited::NotGranted, Waited::Granted));
-        }
-        match lock.wait().await {
-            Ok(guard) if guard.remaining() > request.ttl / WARNING_PARTS => {
-                return Ok(Waited::Granted(guard));
-            }
-            Ok(_) | Err(Error::Lost(_)) => sleep(REOPEN_PAUSE).await,
-            Err(error) => return Err(error.into()),
-        }
-        if reported.replace(session.id()) != Some(session.id()) {
-            let text = "the session could not be renewed, and its queue position is lost: \
-                        queueing again when the cluster responds";
-            output.remark(text, &json!({ "lock": request.name, "place_lost": true }));
-        }
-        match client.session(request.ttl).await {
-            Ok(another) => *session = another,
-            Err(error) if error.is_denied() => return Err(error.into()),
-            Err(_) => {}
-        }
-    }
-}
-
-/// Completes when `--wait` has passed.
-async fn wait_limit(request: &LockRequest) {
-    match request.wait.filter(|wait| !wait.is_zero()) {
-        Some(wait) => sleep(wait).await,
-        None => pending().await,
-    }
-}
-
-/// Runs the program. When this returns, all of its descendants have ended, or the failure names
+/// Runs the program. When this returns, all of its descendants have ended, or the result names
 /// those that have not.
 async fn supervise(
     request: &LockRequest,
-    guard: &Guard,
-    usual: Duration,
+    grant: &Grant,
     signals: &mut Signals,
     output: &Output,
-) -> Result<ExitCode, Failure> {
+) -> Result<Ending, Failure> {
     let (warning, margin) = (request.ttl / WARNING_PARTS, request.ttl / KILL_PARTS);
     let mut program = Program::prepare().await.map_err(|error| not_started(&error))?;
-    let mut hold = Hold::begin(request, guard, warning - margin);
+    let mut hold = Hold::begin(request);
     let (mut loss, mut is_started) = (None, false);
     let outcome = async {
-        if guard.remaining() <= warning {
-            loss = Some(guard.ending(warning).await);
+        if grant.remaining() <= warning {
+            loss = Some(grant.ending(warning).await);
             return Ok(None);
         }
-        program.start(request, guard, margin).await;
+        program.start(request, grant, margin).await;
         loop {
             tokio::select! {
-                report = program.feed(&hold, margin) => match report {
+                report = program.feed(grant, margin) => match report {
                     Some(Report::Ready | Report::Started) => is_started = true,
                     Some(Report::NotStarted(message)) => return Err(io::Error::other(message)),
                     Some(Report::Outlasting(all)) => {
@@ -175,11 +128,11 @@ async fn supervise(
                     hold.note(signal);
                     program.signal(signal);
                 }
-                reason = hold.ending(warning), if is_started && loss.is_none() => {
+                reason = grant.ending(warning), if is_started && loss.is_none() => {
                     loss = Some(reason);
                     program.signal(Signal::TERM);
                 }
-                reason = guard.ending(margin) => {
+                reason = grant.ending(margin) => {
                     loss = Some(reason);
                     return Ok(None);
                 }
@@ -188,40 +141,46 @@ async fn supervise(
     }
     .await;
     // After a pause of this process, the watchdog may have seen the deadline first.
-    if guard.remaining() <= margin {
-        loss = Some(guard.ending(margin).await);
+    if grant.remaining() <= margin {
+        loss = Some(grant.ending(margin).await);
     }
     let survivors = program.finish().await;
-    let reason = loss.unwrap_or(Loss::Unconfirmed);
-    let message = match (outcome.map_err(|error| not_started(&error))?, loss) {
+    let is_lost = loss.is_some();
+    let (reason, why) = loss.unwrap_or_else(|| (Loss::Unconfirmed, Loss::Unconfirmed.to_string()));
+    let message = match outcome.map_err(|error| not_started(&error))? {
         _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
-        (Some(status), None) => {
-            if let Some(loss) = hold.linger(signals).await {
-                let text = format!("the program has ended, but --min-hold was cut short: {loss}");
+        Some(status) if !is_lost => {
+            if let Some(why) = hold.linger(grant, signals).await {
+                let text = format!("the program has ended, but --min-hold was cut short: {why}");
                 output.remark(&text, &json!({ "lock": request.name, "min_hold_lost": true }));
             }
-            return Ok(status.into());
+            return Ok(Ending::Finished(status.into()));
         }
-        _ => return Err(stopped(guard, reason, usual).await),
+        _ => format!("the program was stopped: {why}"),
     };
-    Err(Failure::new(ErrorCode::LockLost, message))
+    Ok(Ending::Stopped(reason, message))
 }
 
 /// To its holder, a lock that it has lost the right to looks like one that has ended.
-async fn stopped(guard: &Guard, reason: Loss, usual: Duration) -> Failure {
-    let message = format!("the program was stopped: {reason}");
-    match timeout(EXPLANATION_MAX + usual, guard.check()).await {
-        Ok(Err(error)) if error.is_denied() => {
-            Failure::new(ErrorCode::LockLost, format!("{message}; the user is denied: {error}"))
-                .advise(
-                    "Check what the program left unfinished, and the user with `ACL GETUSER`. The \
-                     lock may stay taken until its TTL has passed.",
-                )
-        }
-        _ if reason == Loss::HeldTooLong => Failure::new(ErrorCode::LockLost, message)
-            .advise("Check what the program left unfinished. It may need a longer --max-hold."),
-        _ => Failure::new(ErrorCode::LockLost, message),
+async fn stopped(grant: &Grant, reason: Loss, message: &str, usual: Duration) -> Failure {
+    if reason == Loss::HeldTooLong {
+        return Failure::new(ErrorCode::LockLost, message)
+            .advise("Check what the program left unfinished. It may need a longer --max-hold.");
     }
+    if let Grant::Current(guard) = grant
+        && let Ok(Err(error)) = timeout(EXPLANATION_MAX + usual, guard.check()).await
+        && error.is_denied()
+    {
+        return Failure::new(
+            ErrorCode::LockLost,
+            format!("{message}; the user is denied: {error}"),
+        )
+        .advise(
+            "Check what the program left unfinished, and the user with `ACL GETUSER`. The \
+                 lock may stay taken until its TTL has passed.",
+        );
+    }
+    Failure::new(ErrorCode::LockLost, message)
 }
 
 fn waiting_for(processes: &[(i32, String)]) -> String {
@@ -242,16 +201,10 @@ fn name() -> String {
     format!("warlock-admin:{}@{host}", process::id())
 }
 
-/// A wait outlasts an outage, so its end does not tell whether others had the lock.
+/// The failure for a lock that the cluster has reported as busy, with its holder if possible.
 async fn not_granted(request: &LockRequest, client: &Client, usual: Duration) -> Failure {
-    let question = warlock_client::Command::new("LOCK.INFO").arg(&request.name);
-    let holder = match client.call_within(&question, FAILOVER_MAX + usual).await {
-        Ok(reply) => {
-            LockInfo::read(request.name.as_bytes(), reply).ok().and_then(|it| it.obstacle())
-        }
-        Err(error) if error.is_denied() => None,
-        Err(error) => return error.into(),
-    };
+    let info = timeout(FAILOVER_MAX + usual, client.lock_info(&request.name));
+    let holder = info.await.ok().and_then(|info| info.ok()?.obstacle());
     let holder = holder.map_or_else(String::new, |it| format!(": {it}"));
     let how = if request.wait == Some(Duration::ZERO) {
         "is not free"
