@@ -22,7 +22,7 @@ pub const SESSION_TTL_MIN: Duration = Duration::from_millis(100);
 pub const SESSION_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Longest limit of a wait or of a hold. A longer one counts as no limit.
-pub const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+pub const TIME_LIMIT_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// Bytes of a candidate, or of the name of a client, in the owner of a lock.
 pub const LABEL_BYTES_MAX: usize = 200;
