@@ -9,13 +9,6 @@ const MARGIN_PARTS: u32 = 20;
 /// Timers stand still while the machine is suspended, so the clock is looked at this often.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Completes when [`now`] has reached `time`.
-pub(crate) async fn reach(time: Duration) {
-    while let Some(left) = time.checked_sub(now()) {
-        tokio::time::sleep(left.min(LOOK_EVERY)).await;
-    }
-}
-
 /// For how long after sending a request a holder may rely on a TTL. The cluster keeps expiries in
 /// whole milliseconds, which costs another one.
 pub(crate) fn usable(ttl: Duration) -> Duration {

@@ -33,15 +33,10 @@ pub struct Guard {
 }
 
 impl Guard {
-    pub(super) fn new(lock: &Lock, mut request: Request, grant: Grant) -> Result<Self, Error> {
+    pub(super) fn new(lock: &Lock, mut request: Request, grant: Grant) -> Self {
         request.token = Some(grant.token);
         let hold_end = lock.max_hold.map(|limit| grant.time + limit);
-        let (mode, token, loss) = (lock.mode, grant.token, OnceLock::new());
-        let guard = Self { request, mode, token, hold_end, loss };
-        match guard.left() {
-            Err(Loss::HeldTooLong) => Err(Error::Lost(Loss::HeldTooLong)),
-            _ => Ok(guard),
-        }
+        Self { request, mode: lock.mode, token: grant.token, hold_end, loss: OnceLock::new() }
     }
 
     /// Releases the lock.

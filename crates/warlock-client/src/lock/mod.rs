@@ -6,7 +6,7 @@ mod section;
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use warlock_resp::text::escape;
 
 pub use self::guard::Guard;
@@ -14,9 +14,9 @@ use self::request::{Request, Wait};
 pub use self::section::Section;
 use crate::client::label;
 use crate::command::Command;
-use crate::error::Error;
+use crate::error::{Error, Loss};
 use crate::limits::TIME_LIMIT_MAX;
-use crate::session::Session;
+use crate::session::{Grant, Session};
 
 /// How long a request that has given up looks for the holder.
 const OBSTACLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -145,8 +145,9 @@ impl Lock {
                 Ok(core) => {
                     let mut request = Request::new(self, core);
                     match request.run(self, wait).await {
-                        Ok(grant) => {
-                            return grant.map(|it| Guard::new(self, request, it)).transpose();
+                        Ok(None) => return Ok(None),
+                        Ok(Some(grant)) => {
+                            return self.accept(request, grant, wait).await.map(Some);
                         }
                         Err(error) => error,
                     }
@@ -164,6 +165,16 @@ impl Lock {
             }
             sleep(next - Instant::now()).await;
         }
+    }
+
+    /// The guard of a grant, unless that arrives after its longest hold.
+    async fn accept(&self, request: Request, grant: Grant, wait: Wait) -> Result<Guard, Error> {
+        let (guard, overdue) = (Guard::new(self, request, grant), Error::Lost(Loss::HeldTooLong));
+        if guard.require_held().as_ref() != Err(&overdue) {
+            return Ok(guard);
+        }
+        let _or_later = timeout_at(wait.deadline(self.session.client()), guard.release()).await;
+        Err(overdue)
     }
 
     /// `LOCK.ACQUIRE`. With a `queue` time of zero, the request waits without a limit.
