@@ -148,6 +148,7 @@ fn a_failure_says_what_the_user_lacks_and_what_has_happened() {
         text => Err(text),
     });
     secured.exec("ACL SETUSER deputy resetkeys");
+    secured.exec("LOCK.FORCE a:job revoked");
     let finished = holder.finish();
     assert!(finished.code == Some(12) && finished.log.contains("NOPERM"), "{}", finished.log);
 }

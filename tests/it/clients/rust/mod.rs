@@ -188,7 +188,7 @@ fn a_watch_reads_a_string_that_is_too_long_for_its_feed() {
         let mut watcher = client.watch("a:").with_values().start().await.unwrap();
         client.call(&command("SET a:long").arg(&long)).await.unwrap();
         send(&client, "EXPIRE a:long 600; RPUSH a:list x; SET a:short 1; DEL a:short").await;
-        for value in [Some(&long[..]), Some(&long[..]), None, Some(b"1"), None] {
+        for value in [Some(&long[..]), Some(&long[..]), None, Some(&b"1"[..]), None] {
             assert_eq!(change(&mut watcher).await.value.as_deref(), value);
         }
     });

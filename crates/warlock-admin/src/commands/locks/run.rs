@@ -161,7 +161,7 @@ async fn supervise(
     Ok(Ending::Stopped(reason, message))
 }
 
-/// To its holder, a lock that it has lost the right to looks like one that has ended.
+/// The failure after a loss. It also says if the user has lost the right to the lock.
 async fn stopped(grant: &Grant, reason: Loss, message: &str, usual: Duration) -> Failure {
     if reason == Loss::HeldTooLong {
         return Failure::new(ErrorCode::LockLost, message)
