@@ -31,6 +31,14 @@ async function client(urls = [1, 2, 3].map(urlOf), options = {}) {
   return clients.at(-1);
 }
 
+/** A single try gives up after a second, for which a busy machine may stall. */
+async function tryLock(warlock, name, options) {
+  const attempt = () => warlock.lock(name, { ...options, wait: 0 });
+  const isAnswered = (error) => (error.code === 'lock-held' ? error : Promise.reject(error));
+  const result = await eventually(() => attempt().catch(isAnswered));
+  return result instanceof WarlockError ? Promise.reject(result) : result;
+}
+
 async function relayTo(node) {
   const relay = await Relay.start(urlOf(node));
   if (IS_RESP) relay.url = relay.url.replace('http', 'redis');
@@ -100,6 +108,8 @@ test('mistakes get errors that say what to do', async () => {
     await assert.rejects(warlock.set('key', 'value', options), TypeError);
   }
   await assert.rejects(warlock.command('PING'), /read\(\)/);
+  const discarded = warlock.transaction([['discard'], ['INCR', 'after-mistakes']]);
+  await assert.rejects(discarded, { code: 'command-refused' });
   const force = () => warlock.command('LOCK.FORCE', 'forced', 'stuck');
   await assert.rejects(warlock.withLock('forced', force), { code: 'lost' });
   await assert.rejects(connect('ftp://127.0.0.1'), /redis:.*http:/);
@@ -160,10 +170,10 @@ test('writes and a feed go on through kills of the master, each once', async () 
 test('a lock has one holder', async () => {
   const [first, second] = [await client(), await client([3, 2, 1].map(urlOf))];
   const lock = await first.lock('job');
-  await assert.rejects(second.lock('job', { wait: 0 }), { code: 'lock-held' });
+  await assert.rejects(tryLock(second, 'job'), { code: 'lock-held' });
   const holder = new RegExp(`job is held by warlock-web:${process.pid}@\\S+, for \\d+\\.\\d s`);
   // After a stall, the message goes without the holder.
-  await eventually(() => assert.rejects(second.lock('job', { wait: 0 }), { message: holder }));
+  await eventually(() => assert.rejects(tryLock(second, 'job'), { message: holder }));
   const waiter = second.lock('job');
   assert.equal(await lock.guard('SET', 'result', 'first'), 'OK');
   await lock.release();
@@ -184,10 +194,12 @@ test('a last command and the release are one step', async () => {
   const warlock = await client();
   const count = (lock) => lock.releaseAfter('INCR', 'last');
   assert.equal(await warlock.withLock('last', count), 1);
-  const lock = await warlock.lock('last', { wait: 0 });
+  assert.deepEqual((await warlock.read('LOCK.INFO', 'last')).holders, []);
+  const lock = await warlock.lock('last');
   await assert.rejects(lock.releaseAfter('LPOP', 'last'), { code: 'WRONGTYPE' });
   assert.ok(lock.signal.aborted);
-  const forced = await warlock.lock('last', { wait: 0 });
+  assert.deepEqual((await warlock.read('LOCK.INFO', 'last')).holders, []);
+  const forced = await warlock.lock('last');
   await warlock.command('LOCK.FORCE', 'last', 'a test');
   await assert.rejects(count(forced), FENCED);
   await warlock.withLock('last', (it) => it.releaseAfter('LPOP', 'last').catch(() => 'handled'));
@@ -333,7 +345,7 @@ test('close() saves the changes of shared objects, or fails', async (t) => {
 test('several names are granted together, and a generator is refused', async () => {
   const warlock = await client();
   const lock = await warlock.lock('one', { also: ['two'] });
-  await assert.rejects(warlock.lock('three', { also: ['two'], wait: 0 }), { code: 'lock-held' });
+  await assert.rejects(tryLock(warlock, 'three', { also: ['two'] }), { code: 'lock-held' });
   const waiter = warlock.lock('three', { also: ['two'] });
   await lock.release();
   assert.ok((await waiter).token > lock.token);

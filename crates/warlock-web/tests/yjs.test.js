@@ -234,7 +234,7 @@ test('awareness reaches a newcomer on another node, and ends with its client', a
 
 test('openDocument moves to another node', async () => {
   const relay = await Relay.start(cluster.gateway(1));
-  const warlock = await connect([relay.url, cluster.gateway(2)]);
+  const warlock = await connect([relay.url, cluster.gateway(2)], { discover: false });
   const provider = await openDocument(warlock, WebsocketProvider, 'a b/c?', new Y.Doc());
   await saved(provider);
   relay.cut();

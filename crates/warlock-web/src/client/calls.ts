@@ -96,8 +96,11 @@ export class Calls {
   async #run(calls: Call[]): Promise<Call[]> {
     const time = performance.now();
     const isLate = (call: Call) => this.#deadlineOf(call) <= time;
-    const { failure } = isLate(calls[0]!) ? this.dispatcher.transport.nodes : {};
-    if (failure) return calls.filter((it) => !isLate(it) || it.result.reject(failure));
+    if (isLate(calls[0]!)) {
+      const { failure } = this.dispatcher.transport.nodes;
+      calls.filter(isLate).forEach((it) => it.result.reject(failure));
+      return calls.filter((it) => !isLate(it));
+    }
     const deadline = this.#deadlineOf(calls[0]!);
     /** The call for which the batch waits, and which fails if the wait does. */
     let needy = calls.find((it) => it.isRead === undefined);

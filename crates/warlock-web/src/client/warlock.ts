@@ -21,10 +21,14 @@ import { Session, type SessionOptions } from './session.js';
 import { Sessions } from './sessions.js';
 import { nodeProcess } from './system.js';
 import type { Transport } from './transport.js';
+import { loadHttp, loadResp } from './transports.js';
 import { isResp } from './urls.js';
-import { toCommand, type Reply, type Word } from './values.js';
+import { toCommand, toText, type Reply, type Word } from './values.js';
 
 const CLOSE_MS = 1000;
+
+/** A node does not queue these commands, so they would act on the shared connection. */
+const CONTROLS_TRANSACTION = /^(multi|exec|discard|watch|reset|quit)$/i;
 
 export interface Options extends Login, LoginFiles, ObjectsOptions {
   /** Milliseconds for which a call is repeated, or `Infinity`. The default is 10,000. */
@@ -110,11 +114,11 @@ export class Warlock {
     const settings = { nodes, credentials, timeoutMs: timeout, hedgeMs: hedge, discover };
     let warlock: Warlock;
     if (isResp(nodes.first)) {
-      const { RespTransport } = await import('./resp/transport.js');
-      warlock = new Warlock(new RespTransport(settings));
+      const Resp = await loadResp();
+      warlock = new Warlock(new Resp(settings));
     } else {
-      const { HttpTransport } = await import('./http/transport.js');
-      const gateways = new HttpTransport(settings, options);
+      const Gateways = await loadHttp();
+      const gateways = new Gateways(settings, options);
       // Until it has a session, a page goes on with whichever cluster serves its origin.
       if (urls !== undefined) gateways.keepToCluster();
       warlock = new Warlock(gateways, gateways);
@@ -199,7 +203,12 @@ export class Warlock {
     if (!Array.isArray(commands) || !commands.every(Array.isArray)) {
       throw new TypeError("transaction() takes a list of commands, such as [['INCR', 'a']]");
     }
-    const replies = await this.#calls.transaction(commands.map(toCommand));
+    const list = commands.map(toCommand);
+    if (list.some(([name]) => CONTROLS_TRANSACTION.test(toText(name!)))) {
+      const detail = 'transaction() begins and ends the transaction: give it only commands on data';
+      throw new WarlockError('command-refused', detail, 'not-executed', 400);
+    }
+    const replies = await this.#calls.transaction(list);
     const failure = replies.find((it) => it instanceof WarlockError);
     if (failure) throw failure;
     return replies;

@@ -119,10 +119,10 @@ export class HttpTransport implements Transport {
       if (!(error instanceof WarlockError && OF_ONE_CALL.includes(error.status))) throw error;
       if (operations.length === 1) return [error];
     }
-    const replies: Reply[] = [];
+    const half = Math.ceil(operations.length / 2);
     try {
-      for (const it of operations) replies.push(...(await this.#send(endpoint, [it], over)));
-      return replies;
+      const first = await this.#send(endpoint, operations.slice(0, half), over);
+      return first.concat(await this.#send(endpoint, operations.slice(half), over));
     } catch (error) {
       throw error instanceof WarlockError ? error.withOutcome('unknown') : error;
     }
