@@ -7,6 +7,7 @@
 //! holds the same two (`files`). All this runs on one blocking thread; the async runtime only shows
 //! the progress and handles signals.
 
+mod calls;
 mod cluster;
 pub(crate) mod connection;
 mod deadlines;

@@ -10,7 +10,7 @@ use warlock_client::{ConnectFailure, Error, Identity};
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
-use super::connection::{Connection, Requests, bytes, is_timeout, named};
+use super::connection::{Connection, Requests, bytes, is_timeout, items, named};
 use super::endpoint::Endpoint;
 use super::limits::{DATABASES, PAUSE, REPLY_TIMEOUT};
 use crate::output::failure::Failure;
@@ -142,6 +142,24 @@ impl Cluster {
     /// The address of the node in use.
     pub(super) fn address(&self) -> &str {
         &self.addresses[0]
+    }
+
+    /// How long a request is retried.
+    pub(super) const fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// The feature version in force, or 0 if the node is too old to tell.
+    pub(super) fn feature_version(&mut self) -> Result<u32, Failure> {
+        let hello = self.call(&[b"HELLO", b"2", b"IDENTIFY", LIBRARY])?;
+        let pairs = items(&hello).as_chunks().0.iter();
+        let mut versions = pairs.filter_map(|[name, value]| match value {
+            Value::Integer(number) if bytes(name) == b"feature_version" => {
+                u32::try_from(*number).ok()
+            }
+            _ => None,
+        });
+        Ok(versions.next().unwrap_or(0))
     }
 
     /// The user of the import.

@@ -1,5 +1,5 @@
 //! A blocking RESP2 connection to the source or to a node. The import cannot share a connection: it
-//! selects databases, watches a key, and acts as a replica.
+//! selects databases, and acts as a replica.
 
 mod socket;
 pub(super) mod stream;

@@ -1,20 +1,18 @@
-//! Executes transactions exactly once and in order, even if nodes fail.
+//! The record of an unfinished import or undo: a key that each of its transactions sets.
 //!
-//! Each watches a marker key, is sent only if the marker holds the value of the previous
-//! transaction, and sets a value of its own. After a lost reply the marker shows what happened, and
-//! a transaction that lingers in a paused node fails once another has replaced it.
-
-use std::time::Instant;
+//! The key keeps other runs away, reveals a flush by another client, and tells a later run how far
+//! this one has come. [`Calls`] executes each transaction exactly once.
 
 use warlock_errors::ErrorCode;
 use warlock_errors::texts::EXEC_REFUSED;
 use warlock_resp::Value;
 use warlock_resp::text::escape;
 
+use super::calls::{CallOutcome, Calls};
 use super::cluster::Cluster;
 use super::connection::{Requests, bytes};
 use super::endpoint::Endpoint;
-use super::limits::{DATABASES, REPLY_TIMEOUT};
+use super::limits::DATABASES;
 use crate::output::failure::Failure;
 
 /// The database of markers: the one that applications use least.
@@ -26,6 +24,7 @@ pub(super) struct Marker {
     pub(super) held: Value,
     /// Whether a transaction may have reached the cluster.
     pub(super) has_sent: bool,
+    calls: Option<Calls>,
 }
 
 /// What became of a transaction.
@@ -39,88 +38,106 @@ pub(super) enum Outcome {
 impl Marker {
     /// A marker that does not exist yet.
     pub(super) fn new(key: &[u8]) -> Self {
-        Self { key: key.to_vec(), held: Value::Null, has_sent: false }
+        Self { key: key.to_vec(), held: Value::Null, has_sent: false, calls: None }
     }
 
-    /// Tries until it is known whether the commands were executed. They begin in the marker's
-    /// database. `next` must differ from all earlier values.
+    /// Executes the commands once, and sets the marker with them. They begin in the marker's
+    /// database. `progress` must differ from all earlier values.
     pub(super) fn transact(
         &mut self,
         cluster: &mut Cluster,
         commands: &Requests,
-        next: String,
+        progress: &str,
     ) -> Result<Outcome, Failure> {
-        let mut transaction = Requests::of(&[b"MULTI"]);
-        // A `SWAPDB` among the commands would take it elsewhere.
-        transaction.push(&[b"DEL", &self.key]);
-        transaction.append(commands);
-        transaction.select(MARKER_DATABASE);
-        // With `NX` it is a key that no eviction takes.
-        transaction.push(&[b"SET", &self.key, next.as_bytes(), b"NX"]);
-        transaction.push(&[b"EXEC"]);
-        let own =
-            |replies: Vec<Value>, first| replies.into_iter().skip(first).take(commands.count());
-        let (next, began) = (Value::Bulk(next.into_bytes()), Instant::now());
+        self.require_held(cluster)?;
         loop {
-            let found = self.watch(cluster)?;
-            if found == next {
-                self.held = next;
-                cluster.call(&[b"UNWATCH"])?;
-                return Ok(Outcome::Executed(Vec::new()));
+            let mut calls = self.take_calls(cluster)?;
+            let next = format!("{progress} session={}", calls.session());
+            let mut transaction = Requests::of(&[b"GET", &self.key]);
+            if self.held != Value::Null {
+                // A `SWAPDB` among the commands would take it elsewhere.
+                transaction.push(&[b"DEL", &self.key]);
             }
-            if found != self.held {
-                return Err(self.displaced());
-            }
+            let first = transaction.count();
+            transaction.append(commands);
+            transaction.select(MARKER_DATABASE);
+            // With `NX` it is a key that no eviction takes.
+            transaction.push(&[b"SET", &self.key, next.as_bytes(), b"NX"]);
+            let own =
+                |all: Vec<Value>| all.into_iter().skip(first).take(commands.count()).collect();
+            let next = Value::Bulk(next.into_bytes());
             self.has_sent = true;
-            let mut queued = match cluster.attempt(&transaction) {
-                Ok(replies) => replies,
-                Err(reason) => {
-                    cluster.recover(began, &reason)?;
-                    continue;
-                }
-            };
-            refuse_full(&queued)?;
-            match queued.pop() {
-                Some(Value::Array(replies)) if replies.len() + 1 == queued.len() => {
+            let outcome = calls.transact(cluster, MARKER_DATABASE, &transaction);
+            self.calls = Some(calls);
+            match outcome? {
+                CallOutcome::Decided(Value::Array(replies), _) => {
+                    if replies.first() != Some(&self.held) {
+                        return Err(self.displaced());
+                    }
                     self.held = next;
-                    return Ok(Outcome::Executed(own(replies, 1).collect()));
+                    return Ok(Outcome::Executed(own(replies)));
                 }
-                Some(Value::Error(reason)) => {
-                    return Ok(Outcome::Refused(reason, own(queued, 2).collect()));
+                CallOutcome::Decided(refusal, queued) => {
+                    refuse_full(std::slice::from_ref(&refusal))?;
+                    let reason = String::from_utf8_lossy(bytes(&refusal)).into_owned();
+                    return Ok(Outcome::Refused(reason, own(queued)));
                 }
-                // Keys are watched in groups, so the writes of others now and then spoil a try.
-                Some(Value::Null) if began.elapsed() < REPLY_TIMEOUT => {}
-                _ => cluster.pause(began, "other clients write too much")?,
+                CallOutcome::Forgotten => {
+                    self.close(cluster);
+                    if self.read(cluster)? == next {
+                        self.held = next;
+                        return Ok(Outcome::Executed(Vec::new()));
+                    }
+                    self.require_held(cluster)?;
+                }
             }
         }
     }
 
     /// Deletes the key, unless another program has it.
-    pub(super) fn remove(&self, cluster: &mut Cluster) -> Result<(), Failure> {
+    pub(super) fn remove(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
         // The back end `redis` may lack `DELIFEQ`, and a repeated `DEL` could hit the next import.
-        let mut delete = Requests::of(&[b"MULTI"]);
-        delete.push(&[b"DEL", &self.key]);
-        delete.push(&[b"EXEC"]);
-        let began = Instant::now();
-        while self.watch(cluster)? == self.held {
-            match cluster.attempt(&delete) {
-                Ok(replies) if matches!(replies.last(), Some(Value::Array(_))) => break,
-                Ok(_) => cluster.pause(began, "it does not delete the marker")?,
-                Err(reason) => cluster.recover(began, &reason)?,
+        let delete = Requests::of(&[b"DEL", &self.key]);
+        while self.read(cluster)? == self.held {
+            let mut calls = self.take_calls(cluster)?;
+            let outcome = calls.transact(cluster, MARKER_DATABASE, &delete)?;
+            Calls::close(cluster, calls.session());
+            if let CallOutcome::Decided(Value::Error(text), _) = outcome {
+                return Err(super::refusal("DEL", &text));
             }
         }
+        self.close(cluster);
         Ok(())
     }
 
-    /// Selects the database of the marker, watches it, and returns what it holds.
-    pub(super) fn watch(&self, cluster: &mut Cluster) -> Result<Value, Failure> {
-        let mut watch = Requests::of(&[b"WATCH", &self.key]);
-        watch.push(&[b"GET", &self.key]);
-        let mut replies = cluster.read(MARKER_DATABASE, &watch)?;
-        if let Value::Error(text) = &replies[0] {
-            return Err(super::refusal("WATCH", text));
+    /// What the key holds now.
+    pub(super) fn read(&self, cluster: &mut Cluster) -> Result<Value, Failure> {
+        match cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", &self.key]))?.remove(0) {
+            Value::Error(text) => Err(super::refusal("GET", &text)),
+            value => Ok(value),
         }
-        Ok(replies.remove(1))
+    }
+
+    fn require_held(&self, cluster: &mut Cluster) -> Result<(), Failure> {
+        (self.read(cluster)? == self.held).ok_or_else(|| self.displaced())
+    }
+
+    /// The session of this run. Opening it ends the one that the marker names, because a
+    /// transaction of a killed run may linger in a paused node.
+    fn take_calls(&mut self, cluster: &mut Cluster) -> Result<Calls, Failure> {
+        if let Some(calls) = self.calls.take() {
+            return Ok(calls);
+        }
+        let held = String::from_utf8_lossy(bytes(&self.held));
+        if let Some(session) = held.rsplit_once(" session=").and_then(|it| it.1.parse().ok()) {
+            Calls::close(cluster, session);
+            self.require_held(cluster)?;
+        }
+        Calls::open(cluster)
+    }
+
+    fn close(&mut self, cluster: &mut Cluster) {
+        self.calls.take().inspect(|calls| Calls::close(cluster, calls.session()));
     }
 
     fn displaced(&self) -> Failure {

@@ -136,7 +136,7 @@ impl<'a> Copy<'a> {
         let keys = Keys::of(file, &selection)?;
         let mut cluster = Cluster::find(addresses, login, timeout)?;
         let mut marker = Marker::new(format!("warlock-admin:undo:{}", selection.slot).as_bytes());
-        marker.held = marker.watch(&mut cluster)?;
+        marker.held = marker.read(&mut cluster)?;
         let (fingerprint, held) =
             (keys.fingerprint(), String::from_utf8_lossy(bytes(&marker.held)));
         let start = held.strip_prefix(&fingerprint).filter(|_| selection.may_resume);

@@ -1,6 +1,6 @@
 //! Executes each command in the cluster exactly once and in order, even if nodes fail.
 //!
-//! Commands are sent in transactions, one at a time, each guarded by a [`Marker`].
+//! Commands are sent in transactions, one at a time, each of which sets the [`Marker`].
 //!
 //! Short strings of the copy use a plain pipeline, which costs the nodes half as much. It can be
 //! sent again after a failure, because nothing else writes these keys before it has been answered.
@@ -250,7 +250,7 @@ impl Writer {
         let next = format!("{} {}", self.name, self.transactions);
         let own =
             |all: Vec<Value>| positions.iter().filter_map(|at| all.get(*at).cloned()).collect();
-        Ok(match self.marker.transact(&mut self.cluster, &commands, next)? {
+        Ok(match self.marker.transact(&mut self.cluster, &commands, &next)? {
             Outcome::Executed(replies) => Outcome::Executed(own(replies)),
             Outcome::Refused(reason, queued) => Outcome::Refused(reason, own(queued)),
         })

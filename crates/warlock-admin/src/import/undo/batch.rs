@@ -268,7 +268,7 @@ impl<'a> Batch<'a> {
     fn transact(&mut self, commands: &Requests, next: Position) -> Result<Outcome, Failure> {
         self.serial += 1;
         let next = format!("{} {} {} {}", self.fingerprint, next.keys, next.left_out, self.serial);
-        self.marker.transact(self.cluster, commands, next)
+        self.marker.transact(self.cluster, commands, &next)
     }
 
     fn note(
