@@ -23,6 +23,7 @@ mod tokens;
 mod trust;
 mod users;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use wincode::{SchemaRead, SchemaWrite};
@@ -49,6 +50,9 @@ pub use users::{
 /// The key of the [`Access`] value in its hidden database.
 pub const ACCESS: &[u8] = b"ACCESS";
 
+/// The key of the record of [`Access::deleted_holders`].
+pub const DELETED_HOLDERS: &[u8] = b"DELETED-HOLDERS";
+
 /// The replicated state that decides who is let in.
 #[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
 pub struct Access {
@@ -67,9 +71,20 @@ pub struct Access {
     /// The revoked certificates. They are stored in a record of their own.
     #[wincode(skip)]
     pub revocations: Arc<Revocations>,
+    /// The names of the deleted users who had a lock or a session when a user was last deleted, by
+    /// their numbers. They are stored in a record of their own.
+    #[wincode(skip)]
+    pub deleted_holders: Arc<BTreeMap<usize, String>>,
 }
 
 impl Access {
+    /// The name of a user, for people. A client without a login is `default`.
+    #[must_use]
+    pub fn shown_name(&self, user: User) -> &str {
+        let present = self.users.numbered(user.tenant()).map(Account::name);
+        present.or_else(|| Some(self.deleted_holders.get(&user.0)?)).unwrap_or("(deleted)")
+    }
+
     /// The Unix time before which the certificates of the user with this name are void.
     #[must_use]
     pub fn revoked_before(&self, name: &str) -> u64 {

@@ -133,12 +133,6 @@ impl Users {
         Some(&self.accounts[place])
     }
 
-    /// The name of a user, for people. A client without a login is `default`.
-    #[must_use]
-    pub fn shown_name(&self, user: User) -> &str {
-        self.numbered(user.tenant()).map_or("(deleted)", Account::name)
-    }
-
     /// The user with this name, enabled or not.
     #[must_use]
     pub fn named(&self, name: &[u8]) -> Option<&Account> {

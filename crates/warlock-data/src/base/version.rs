@@ -252,6 +252,8 @@ features! {
     /// A lock request can have a longest hold, and a session can have calls whose serials have
     /// gaps.
     LockProtocol since 7,
+    /// The state keeps the name of a deleted user who still has a lock or a session.
+    DeletedHolders since 7,
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ pub const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named(ETCD_ADDRESSES), "addresses of logins"),
     (PARTS, Keys::Named("ACCESS"), "users"),
     (PARTS, Keys::Named("REVOCATIONS"), "revoked certificates"),
+    (PARTS, Keys::Named("DELETED-HOLDERS"), "names of deleted users who hold locks"),
     (PARTS, Keys::Named("PLACEMENT"), "holders and priorities"),
     (PARTS, Keys::Named("DECLARATIONS"), "edits and ports"),
     (PARTS, Keys::Prefixed("pass:"), "token or ticket"),

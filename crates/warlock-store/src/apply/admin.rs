@@ -1,12 +1,15 @@
 //! Applies administrative acts, and keeps the [`Access`] value in a hidden database.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use warlock_data::access::{
-    ACCESS, Access, Account, Act, CertificateField, Change, Declarations, HostKeeper, PassChange,
-    PlacementChange, REVOCATIONS, REVOKED, Term, TokenChange, UsersChange, UsersDraft,
+    ACCESS, Access, Account, Act, CertificateField, Change, DELETED_HOLDERS, Declarations,
+    HostKeeper, PassChange, PlacementChange, REVOCATIONS, REVOKED, Term, TokenChange, UsersChange,
+    UsersDraft,
 };
 use warlock_data::base::version::{Feature, Version};
+use warlock_data::log::entry::User;
 use warlock_keyspace::features::settings::{self, Exists, get, put};
 use warlock_keyspace::features::{audit, declarations, etcd, passes, placement, quotas};
 use warlock_keyspace::keyspace::Keyspace;
@@ -66,6 +69,8 @@ pub(super) fn load(keyspace: &mut Keyspace) {
         access.revocations =
             Arc::new(revocations.expect("A13: the stored revocations can be read"));
     }
+    let stored = get(keyspace, DELETED_HOLDERS);
+    access.deleted_holders = Arc::new(wincode::deserialize_exact(&stored).unwrap_or_default());
     publish(keyspace, access);
     audit::load(keyspace);
     placement::load(keyspace);
@@ -193,7 +198,29 @@ fn store(keyspace: &mut Keyspace, mut access: Access) -> Result<(), String> {
     if access.revocations != keyspace.state.access.revocations {
         put(keyspace, REVOCATIONS, &access.revocations.encode());
     }
+    if keyspace.shared.has(Feature::DeletedHolders) {
+        store_deleted_holders(keyspace, &mut access)?;
+    }
     publish(keyspace, access);
+    Ok(())
+}
+
+/// Keeps the names of the users that `access` deletes, as long as they hold anything. The lock
+/// history names the user when a hold ends.
+fn store_deleted_holders(keyspace: &mut Keyspace, access: &mut Access) -> Result<(), String> {
+    let before = Arc::clone(&keyspace.state.access);
+    let deleted = before.users.iter().filter(|it| access.users.numbered(it.number()).is_none());
+    let mut deleted = deleted.map(|it| (it.number().0, it.name().to_owned())).peekable();
+    if deleted.peek().is_none() {
+        return Ok(());
+    }
+    let mut names = BTreeMap::clone(&before.deleted_holders);
+    names.extend(deleted);
+    names.retain(|user, _| keyspace.state.lock_holdings.has_any(User(*user)));
+    if names != *before.deleted_holders {
+        put(keyspace, DELETED_HOLDERS, &wincode::serialize(&names).map_err(|_| TOO_LARGE)?);
+        access.deleted_holders = Arc::new(names);
+    }
     Ok(())
 }
 

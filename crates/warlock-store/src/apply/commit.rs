@@ -26,6 +26,9 @@ use crate::commands::{redis_capacity, refuse};
 
 pub(super) const NAME: &str = "lock.commit";
 
+/// The start of the reply of a section that has written nothing.
+const ABORTED: &[u8] = b"*3\r\n+ABORTED";
+
 const UNDER_SHARED: &str = "ERR a section cannot write under a shared lock, because other holders \
                             may write too: take the lock exclusively, or send guarded commands";
 
@@ -53,9 +56,9 @@ pub(super) fn answer(
     authorize(scope, lock.arg(1).filter(|_| lock.len() == 3).ok_or(DAMAGED)?)?;
     let call = Call { serial, commands: &commands, kind: CallKind::Commit };
     let denial = authorize_writes(scope, executor, writes);
-    // A kept reply is only for a user who may still send the call.
+    // The results of the writes are only for a user who may still send them.
     if let Err(Abort { error, .. }) = &denial
-        && !matches!(call.status(scope)?, SerialStatus::Unused)
+        && matches!(call.status(scope)?, SerialStatus::Kept(it) if !it.reply.starts_with(ABORTED))
     {
         return refuse(error.clone());
     }
@@ -162,7 +165,8 @@ fn run_writes<'s>(
     writes: &'s [Part<'s>],
 ) -> Result<Option<u64>, Abort> {
     let can_undo = step.scope.shared.backend.can_undo();
-    let (seed, mut failed) = (step.scope.seed, None);
+    // A later write may bring a quota back within its limit.
+    let (seed, mut failed, mut excess) = (step.scope.seed, None, None);
     for (position, part) in (1..).zip(writes) {
         let start = step.reply.position();
         run_command(step, executor, part, (seed, position), false)
@@ -173,8 +177,10 @@ fn run_writes<'s>(
             Some(_) => failed = failed.or(Some(position)),
             None => {}
         }
+        let error = room::check_excess(step.scope).err();
+        excess = error.map(|error| excess.unwrap_or_else(|| Abort::of(position, &error, NAME)));
     }
-    room::check_excess(step.scope).map(|()| failed).map_err(|error| Abort::of(0, &error, NAME))
+    excess.map_or(Ok(failed), Err)
 }
 
 /// The error that a command has replied at `start`. Beyond the room of a kept reply, a read may

@@ -1,8 +1,11 @@
 //! Native locks and sessions: against a model that knows one rule, and at their edges.
 
+mod calls;
+mod commits;
 mod delays;
 mod once;
 mod pages;
+mod streams;
 mod sweeps;
 mod users;
 

@@ -6,7 +6,9 @@ use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::{Arrival, Caller, ConnectionId, Head, Kind, User};
-use warlock_store::{Addressee, Directive, Event, Process, Transaction, parse_serial};
+use warlock_store::{
+    Addressee, Directive, Event, Process, Serial, SessionChange, Stop, Transaction, parse_serial,
+};
 
 use crate::oracle::parsed;
 
@@ -74,6 +76,23 @@ impl Trio {
             let words: Vec<&[u8]> = once.split(' ').map(str::as_bytes).collect();
             transaction.execute_once(with_request(&words, |it| parse_serial(*it)).unwrap());
         }
+        self.apply(who, Kind::Transaction, &transaction.words().collect::<Vec<_>>())
+    }
+
+    /// Has a client send `LOCK.COMMIT`. `lock` is the name and the token.
+    pub(crate) fn commit(
+        &mut self,
+        who: Who,
+        serial: Serial,
+        lock: &str,
+        writes: &[&str],
+    ) -> String {
+        let mut transaction = Transaction::default();
+        for line in writes.iter().copied().chain([&*format!("LOCK.RELEASE {lock}")]) {
+            transaction.push_words(0, &Vec::from_iter(line.split(' ').map(str::as_bytes)));
+        }
+        transaction.push_stop(Stop::Commit(b""));
+        transaction.execute_once(serial);
         self.apply(who, Kind::Transaction, &transaction.words().collect::<Vec<_>>())
     }
 
@@ -167,6 +186,13 @@ impl Trio {
                 vec![format!("{} denied {} {:?}", it.addressee.connection.0, it.user, it.context)]
             }
             Event::Live(it) => vec![format!("live {} {}", it.event, it.name.escape_ascii())],
+            Event::Streamed { to, change } => {
+                let SessionChange { event, owner, cause, by, reason, .. } = *change;
+                let [owner, reason] = [owner, reason].map(|it| String::from_utf8(it).unwrap());
+                let words = [event, &owner, cause, &by, &reason];
+                let words = Vec::from_iter(words.into_iter().filter(|it| !it.is_empty()));
+                vec![format!("{} {}", to.connection.0, words.join(" "))]
+            }
             Event::PatternsUntried => vec!["patterns untried".to_owned()],
             Event::Flushed => vec!["flushed".to_owned()],
             Event::Dismissed { connection, .. } => {
@@ -179,7 +205,9 @@ impl Trio {
     fn apply(&mut self, who: Who, kind: Kind, words: &[&[u8]]) -> String {
         let node = who / 10;
         let origin = Process { node, start: self.starts[usize::from(node) - 1] };
-        let caller = Caller { connection: ConnectionId(who.into()), protocol: Protocol::Resp2 };
+        // A stream needs RESP3. Its first reply is still written in RESP2 here.
+        let protocol = if words[0] == b"SESSION.WATCH" { Protocol::Resp3 } else { Protocol::Resp2 };
+        let caller = Caller { connection: ConnectionId(who.into()), protocol };
         let log_time_us = self.arrived_us.take().unwrap_or(self.now_us());
         let arrival = Some(Arrival { log_time_us, is_guess: false, connection: caller.connection });
         let head = Head { kind, user: self.user(who), caller: Some(caller), arrival };

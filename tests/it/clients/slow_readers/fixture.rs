@@ -232,7 +232,10 @@ impl Fixture {
         });
         client.ok(&["SESSION.CLOSE", &ended]);
         let token = client.text(&["LOCK.ACQUIRE", "guard", "owner", "PX", DAY_MS]);
+        let calls = client.text(&["SESSION.OPEN", DAY_MS]);
+        let section = client.text(&["LOCK.ACQUIRE", "section", "owner", "SESSION", &calls]);
         self.values.extend([("$session", session), ("$token", token)]);
+        self.values.extend([("$calls", calls), ("$section", section)]);
     }
 
     /// Fills the slow log, the audit trail, the log of denials and the usage of users.

@@ -92,6 +92,9 @@ const REPEATABLE: &str = "
     SESSION.LIST
     SESSION.SCAN 0 COUNT 200 WITHINFO
     SESSION.ONCE $session 1 GETRANGE string 0 200000
+    SESSION.CALL $calls 1 1 0 GETRANGE string 0 200000
+    LOCK.COMMIT $calls 2 1 section $section WRITE 4 GETRANGE string 0 200000
+    HELLO 3; SESSION.WATCH $session
     FEED.LIST
     PUBSUB CHANNELS
     PUBSUB SHARDCHANNELS
@@ -165,7 +168,8 @@ pub(super) const SHORT: &str = "
     hpexpireat hpexpiretime hpttl hset hsetex hsetnx hstrlen httl incr incrby incrbyfloat increx
     info lastsave latency|doctor latency|graph latency|help latency|histogram latency|history
     latency|latest latency|reset lcs linsert llen lock.acquire lock.cancel lock.check lock.extend
-    lock.force lock.release lolwut lpush lpushx lrem lset ltrim memory|doctor memory|help
+    lock.force lock.getkeys lock.readcommands lock.release lolwut lpush lpushx lrem lset ltrim
+    memory|doctor memory|help
     memory|malloc-stats memory|purge memory|stats memory|usage module|help module|list module|load
     module|loadex module|unload move mset msetex msetnx multi object|encoding object|freq
     object|help object|idletime object|refcount persist pexpire pexpireat pexpiretime pfadd pfcount

@@ -92,7 +92,7 @@ impl Moves {
 impl Identity {
     /// As in `lease 694d7a1b2c3d4e5f billing@10.0.0.7 batch-7`.
     fn owner(&self, user: User, access: &Access) -> String {
-        let mut owner = format!("lease {:016x} {}", self.lease, access.users.shown_name(user));
+        let mut owner = format!("lease {:016x} {}", self.lease, access.shown_name(user));
         for (separator, part) in [('@', &self.address), (' ', &self.candidate)] {
             if !part.is_empty() {
                 owner.push(separator);

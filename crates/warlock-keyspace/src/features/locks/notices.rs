@@ -1,4 +1,4 @@
-//! Tells blocked clients, streams, subscribers, watchers and the history what has become of a claim.
+//! Reports the changes of a claim to blocked clients, streams, subscribers and the history.
 
 use warlock_resp::mutant;
 
@@ -127,7 +127,7 @@ impl Notices<'_> {
             }
             let is_named = |name: &[u8]| claim.names.iter().any(|it| **it == *name);
             if let Some(forcing) = self.state.events.streams.last_forcing(is_named) {
-                change.by = self.state.access.users.shown_name(forcing.by).to_owned();
+                change.by = self.state.access.shown_name(forcing.by).to_owned();
                 change.reason.clone_from(&forcing.reason);
             }
         }

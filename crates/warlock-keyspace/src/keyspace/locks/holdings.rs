@@ -120,7 +120,7 @@ impl LockHoldings {
     }
 
     /// Whether `user` has any claim or session.
-    pub(crate) fn has_any(&self, user: User) -> bool {
+    pub fn has_any(&self, user: User) -> bool {
         self.claims.of(user) + self.sessions.of(user) > 0
     }
 

@@ -48,7 +48,7 @@ fn history(call: &mut Call<'_>) -> Outcome {
     let sight = &question.sight;
     if !question.is_prefix && !sight.shows_native(name) && !sight.shows_etcd(&[name, b"/"].concat())
     {
-        return Err(Denial::Key(name.to_vec()).reply(access.users.shown_name(user)).into());
+        return Err(Denial::Key(name.to_vec()).reply(access.shown_name(user)).into());
     }
     let holders = match question.wants_present() {
         true => shared.store.lock_holders(name, question.count + 1)?,

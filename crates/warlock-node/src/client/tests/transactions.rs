@@ -1,6 +1,7 @@
 //! Connection commands between `MULTI` and `EXEC`.
 
 mod once;
+mod sections;
 
 use warlock_store::{Applied, Flag, Process};
 

@@ -121,7 +121,7 @@ impl Recording {
     /// The present holders of a name, as records that reach until now.
     fn holders(&self, name: &[u8], present: &Present<'_>) -> Vec<u8> {
         let (mut records, mut notes, date_ms) = (Vec::new(), Vec::new(), present.date_ms);
-        let user = |user| present.access.users.shown_name(user).as_bytes();
+        let user = |user| present.access.shown_name(user).as_bytes();
         for holder in &present.holders {
             let (token, granted_ms) = (holder.token, Some(date_of(holder.since_ms, present.clock)));
             let (waited_ms, mut words) = (self.waits.of(token), Vec::new());

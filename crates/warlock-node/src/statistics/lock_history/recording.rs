@@ -177,7 +177,7 @@ impl Recording {
             hold.end == HoldEnd::Forced && record.names().any(|name| name == it.name)
         };
         if let Some(Forcing { by, reason, .. }) = self.forcings.iter().find(is_its) {
-            notes.by = batch.applier.access().users.shown_name(*by).as_bytes();
+            notes.by = batch.applier.access().shown_name(*by).as_bytes();
             notes.reason = reason;
         }
         notes.encode(&mut bytes);
@@ -225,12 +225,12 @@ impl Recording {
     ) {
         let Some(holder) = self.etcd.leave(place) else { return };
         let (Some(grant), access) = (holder.grant, batch.applier.access()) else { return };
-        let user = access.users.shown_name(holder.user).as_bytes();
+        let user = access.shown_name(holder.user).as_bytes();
         let mut notes = Notes { user, etcd_key: &place.key, ..Notes::default() };
         let is_forced = end != HoldEnd::SessionExpired && by.tenant() != holder.user.tenant();
         if is_forced {
             let reason = if end == HoldEnd::Released { "key deleted" } else { "lease revoked" };
-            (notes.by, notes.reason) = (access.users.shown_name(by).as_bytes(), reason.as_bytes());
+            (notes.by, notes.reason) = (access.shown_name(by).as_bytes(), reason.as_bytes());
         }
         let (end, mut bytes) = (if is_forced { HoldEnd::Forced } else { end }, Vec::new());
         notes.encode(&mut bytes);
@@ -248,7 +248,7 @@ impl Recording {
     #[inline]
     fn turn_to(&mut self, user: User, access: &Access) {
         if self.last_user.user != Some(user) {
-            let (name, last) = (access.users.shown_name(user), &mut self.last_user);
+            let (name, last) = (access.shown_name(user), &mut self.last_user);
             (last.user, last.meters) = (Some(user), self.meters.place_of(name));
             Notes { user: name.as_bytes(), ..Notes::default() }.encode(&mut last.notes);
         }

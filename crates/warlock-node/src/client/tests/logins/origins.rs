@@ -67,7 +67,7 @@ fn a_user_without_rights_learns_who_answers_and_a_stranger_does_not() {
     desk.reconnect(ELSEWHERE, remote());
     assert!(desk.ask("HELLO 3 IDENTIFY mine").starts_with("-NOAUTH"));
     let reply = desk.ask("HELLO 3 AUTH nobody secret IDENTIFY mine");
-    assert!(reply.starts_with("%12\r\n$4\r\nnode\r\n:"), "{reply}");
+    assert!(reply.starts_with("%13\r\n$4\r\nnode\r\n:"), "{reply}");
     assert!(reply.contains("cluster_id") && reply.contains("user\r\n$6\r\nnobody"), "{reply}");
 }
 

@@ -62,7 +62,7 @@ fn a_refused_transaction_is_over_and_uses_no_serial() {
     assert_eq!(say(&mut desk, &format!("{once} 1 INCR n")), ":1");
 }
 
-fn fill_disk(desk: &Desk) {
+pub(super) fn fill_disk(desk: &Desk) {
     desk.turn.shared.lacks_room.store(true, Ordering::Relaxed);
     let mut status = Status::clone(&desk.turn.shared.status.lock());
     status.nodes.push(NodeStatus { disk_full: true, ..node_status(1) });
