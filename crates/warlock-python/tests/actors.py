@@ -73,15 +73,13 @@ JAVA = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData
 JAVA += ["-XX:-UseDynamicNumberOfCompilerThreads", "-cp", str(TARGET / "java")]
 
 FORKING = ["threads", "gevent", *(["eventlet"] if IS_FULL else [])]
+PYTHON = [*FORKING, "asyncio"]
 COMMANDS: dict[str, list[object]] = {
     "rust": [WARLOCKD.with_name("warlock-actor")],
     **{it: ["node", ROOT / "crates/warlock-web/tests/actor.js"] for it in ["node", "node-resp"]},
     "go": [GO_PROGRAMS / "actor"],
     "java": [*JAVA, "--limit-modules", "java.base,jdk.crypto.ec", "warlock.Actor"],
-    **{
-        it: [sys.executable, Path(__file__).with_name("actor.py"), it]
-        for it in [*FORKING, "asyncio"]
-    },
+    **{it: [sys.executable, Path(__file__).with_name("actor.py"), it] for it in PYTHON},
 }
 # The variable selects some clients, as in CONTRACT_CLIENTS="go admin".
 CLIENTS = os.environ.get("CONTRACT_CLIENTS", "").split() or [*COMMANDS, "admin"]

@@ -3,13 +3,14 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from actors import FORKING, LIBRARIES, Actor
+from actors import LIBRARIES, PYTHON, Actor
 from harness import IS_FULL
 from harness.cluster import STEADY, Cluster
 from stage import Stage, at_once
 
 # `@` stands for the name of the actor. A script has no spaces, because they separate arguments.
 WRITES = ["INCR @:count", "LPOP @:list", "DEL @:text", "PEXPIRE @:count 600000", "SET @:new 1"]
+UNKNOWN_SCRIPT = f"EVALSHA {40 * '0'} 0"
 FAILING_WRITES = [
     "HSET @:count field 1",
     "INCRBY @:count much",
@@ -17,7 +18,7 @@ FAILING_WRITES = [
     "NO-SUCH-COMMAND @:count",
     "SET forbidden 1",
     "SETRANGE @:full:text 2000000 x",
-    f"EVALSHA {40 * '0'} 0",
+    UNKNOWN_SCRIPT,
     "EVAL redis.call('SET',KEYS[1],2)redis.call('LPOP',KEYS[1]) 1 @:new",
     "EVAL redis.call('SET',KEYS[1],2)error('no') 1 @:new",
     "EVAL redis.call('SET',KEYS[1],2)return(redis.error_reply('no')) 1 @:new",
@@ -82,7 +83,9 @@ def test_a_section_that_fails_at_any_write_leaves_nothing(solo: Stage, backend: 
         call("WARLOCK", "QUOTA", "SET", f"{actor.name}:full:", "1mb")
         assert write(actor, "SET @:count 7", "RPUSH @:list a b", "SET @:text old") == "ok"
         before = [["7", "old", None, None], ["a", "b"], -1]
-        cases = [(it, len(WRITES)) for it in FAILING_WRITES]
+        # Python sends the source of each script, and refuses a bare digest.
+        skipped = UNKNOWN_SCRIPT if actor.client in PYTHON else None
+        cases = [(it, len(WRITES)) for it in FAILING_WRITES if it != skipped]
         cases += [(FAILING_WRITES[0], index) for index in range(len(WRITES))]
         for failing, index in cases:
             answer = write(actor, *WRITES[:index], failing, *WRITES[index:])
@@ -104,7 +107,7 @@ def test_a_section_under_a_shared_lock_cannot_write(solo: Stage) -> None:
         assert section(actor, "read GET @", "write SET @:other 1").startswith("invalid")
         assert solo.cluster.call("EXISTS", f"{actor.name}:other") == 0
         solo.cluster.await_free(actor.name)
-        assert actor.client in [*FORKING, "asyncio"] or section(actor, "read GET @") == "ok"
+        assert actor.client in PYTHON or section(actor, "read GET @") == "ok"
 
     at_once(one, solo.cast(clients=LIBRARIES, shared=True, **STEADY))
 
