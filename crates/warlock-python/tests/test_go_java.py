@@ -52,9 +52,10 @@ def test_their_own_tests(cluster: Cluster, tmp_path: Path, client: str) -> None:
 
 
 def go_program(main: str, fragments: list[str]) -> str:
-    """The first example, which goes on with the others."""
+    """The first example, which goes on with the others. A stall may outlast a single try."""
     calls = "".join(
-        f"if err := func() error {{\n{it}}}(); err != nil {{ log.Fatal(err) }}\n"
+        f"for err = warlock.ErrUnavailable; errors.Is(err, warlock.ErrUnavailable); {{\n"
+        f"err = func() error {{\n{it}}}()\n}}\nif err != nil {{ log.Fatal(err) }}\n"
         for it in fragments
     )
     return main.replace('"fmt"', '"errors"\n"fmt"').removesuffix("}\n") + calls + "}\n"
