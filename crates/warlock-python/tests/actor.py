@@ -126,7 +126,7 @@ class Actor:
             assert self.grant.lost.is_set()
             self.grant.release()
             # This gives whatever the child has inherited the time to run.
-            with suppress(warlock_client.LockTimeout):
+            with suppress(warlock_client.LockTimeout, warlock_client.Unavailable):
                 self.warlock.lock(self.name, wait=0.5).acquire()
             self.warlock.close()
             os._exit(0)

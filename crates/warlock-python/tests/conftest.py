@@ -43,6 +43,12 @@ def warlock(cluster: Cluster) -> Iterator[Warlock]:
 
 
 @pytest.fixture
+def steady_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A stall of the machine must not turn the timeout of a short wait into `Unavailable`."""
+    monkeypatch.setattr("warlock_client._core.contender.ANSWER_TIMEOUT", STEADY["timeout"])
+
+
+@pytest.fixture
 def name() -> str:
     return secrets.token_hex(6)
 

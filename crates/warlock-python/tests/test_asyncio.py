@@ -13,6 +13,8 @@ from harness.waiting import PATIENCE
 import warlock_client
 from warlock_client.asyncio import Change, Leader, LockLost, LockTimeout, Warlock
 
+pytestmark = pytest.mark.usefixtures("steady_waits")
+
 
 def test_both_interfaces_have_the_same_members() -> None:
     def members(kind: type) -> dict[str, object]:

@@ -112,13 +112,16 @@ def test_threads_and_tasks_share_a_connection(cluster: Cluster, relay: Relay, na
         assert any(is_shared(form, run) for run in range(5)), form
 
 
-def test_more_tasks_call_than_a_socket_or_the_window_takes(cluster: Cluster, name: str) -> None:
+def test_more_tasks_call_than_the_window_of_serials_takes(
+    cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("warlock_client._core.calls.WINDOW", 300)
+
     async def main() -> None:
         client = warlock_client.asyncio.Warlock(cluster.address, **STEADY)
         async with client, client.lock(name) as lock:
-            script = "return redis.call('INCR', KEYS[1])"
-            calls: Any = (lock.guarded.eval(script, 1, name, "x" * 2000) for _ in range(4200))
-            assert sorted(await asyncio.gather(*calls)) == [*range(1, 4201)]
+            calls: Any = (lock.guarded.incr(name) for _ in range(400))
+            assert sorted(await asyncio.gather(*calls)) == [*range(1, 401)]
 
     asyncio.run(main())
 

@@ -102,6 +102,6 @@ def test_redis_py_gets_no_login_that_lacks_a_part_of_the_file(tmp_path: Path) ->
     file, login = tmp_path / "credentials", "user = app\npassword = secret\n"
     file.write_text(login)
     assert redis_options(file) == {"username": "app", "password": "secret"}
-    for part, message in [("[ca]", "no certificate"), ("[certificate]\n[key]", "ssl_certfile")]:
+    for part, message in [("[ca]\nx", "no certificate"), ("[certificate]\nx", "ssl_certfile")]:
         file.write_text(login + part)
         pytest.raises(ValueError, redis_options, file).match(message)

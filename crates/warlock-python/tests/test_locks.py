@@ -16,6 +16,8 @@ from harness.waiting import PATIENCE, eventually
 from warlock_client import Leader, Lock, LockLost, LockTimeout, Warlock
 from warlock_client._core.client import close_clients
 
+pytestmark = pytest.mark.usefixtures("steady_waits")
+
 
 def token_of(lock: Lock) -> int:
     with lock as held:

@@ -40,6 +40,7 @@ def test_the_examples_run(cluster: Cluster, warlock: Warlock, page: str) -> None
         assert cluster.call("GET", "report:state") == ("done" if '"done"' in example else None)
 
 
+@pytest.mark.usefixtures("steady_waits")
 def test_the_recipe_tells_busy_from_lost(cluster: Cluster, warlock: Warlock) -> None:
     [recipe] = examples("docs/using/recipes.md")
     with warlock.lock("report"), pytest.raises(SystemExit, match="busy"):

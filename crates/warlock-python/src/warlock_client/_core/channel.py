@@ -10,6 +10,7 @@ import contextvars
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from ..errors import Rejected
@@ -19,19 +20,22 @@ from .runtime import CHECK_INTERVAL, Asyncio, Runtime, Signal, resolve
 
 # A socket that takes no more then holds a whole request, whose reply prompts the next write.
 REQUEST_BYTES_MAX = 8 * 1024
+# Further requests wait here. Otherwise a slow node would get them all again with each attempt.
+UNANSWERED_MAX = 128
 
 
 class Interrupted(ConnectionError):
-    """The channel has ended for a reason that says nothing about its node."""
+    """An attempt has failed for a reason that is no fault of its node."""
 
 
 class Exchange:
-    """One request and its reply."""
+    """One request and its reply. After the deadline, the request is not sent any more."""
 
-    __slots__ = ("is_done", "reply", "request", "sent_at", "wake")
+    __slots__ = ("deadline", "is_done", "is_withdrawn", "reply", "request", "sent_at", "wake")
 
-    def __init__(self, request: bytes) -> None:
-        self.request, self.sent_at, self.is_done = request, now(), False
+    def __init__(self, request: bytes, deadline: float) -> None:
+        self.request, self.deadline, self.sent_at = request, deadline, now()
+        self.is_done = self.is_withdrawn = False
         self.reply: Any = None
         self.wake: Callable[[], object] | None = None
 
@@ -61,17 +65,19 @@ class Channel(ABC):
         if self.connection and not self._unanswered and poll(self.connection.descriptor, 0):
             self.receive()
 
-    async def exchange(self, runtime: Runtime, timeout: float, request: bytes) -> Any:
+    async def exchange(self, runtime: Runtime, timeout: float, exchange: Exchange) -> Any:
         """The reply to one command. `timeout` seconds of silence fail the channel."""
         assert self.connection
-        exchange = Exchange(request)
         try:
             self._submit(exchange)
             while not exchange.is_done:
                 if self.failure:
                     raise type(self.failure)(*self.failure.args)
+                is_held_back = len(self._unanswered) >= UNANSWERED_MAX
+                if is_held_back and now() > exchange.deadline and self._withdraw(exchange):
+                    raise Interrupted("it has not answered the earlier commands of this client")
                 if (left := self._silent_since(exchange) + timeout - now()) > 0:
-                    await self._wait(runtime, exchange, min(left, CHECK_INTERVAL))
+                    await self._wait(runtime, exchange, left)
                     continue
                 self.receive()  # This process may have been paused.
                 if not exchange.is_done and self._silent_since(exchange) + timeout <= now():
@@ -95,7 +101,7 @@ class Channel(ABC):
         except BaseException as error:  # noqa: BLE001
             return self._break(error)
         self._receiving.release()
-        if self.connection.output:
+        if self.connection.output or self._unsent:
             self._flush()
         if self._is_retired:
             self.retire()
@@ -127,7 +133,15 @@ class Channel(ABC):
 
     def _leave(self, exchange: Exchange) -> None:
         """Keeps a request from being sent after its caller has stopped waiting."""
-        exchange.request, exchange.wake = b"", None
+        exchange.wake = None
+        if not exchange.is_done:
+            self._withdraw(exchange)
+
+    def _withdraw(self, exchange: Exchange) -> bool:
+        with suppress(ValueError):
+            self._unsent.remove(exchange)
+            exchange.is_withdrawn = True
+        return exchange.is_withdrawn
 
     def _silent_since(self, exchange: Exchange) -> float:
         assert self.connection
@@ -138,19 +152,20 @@ class Channel(ABC):
         while not self.failure and self._sending.acquire(False):
             try:
                 requests, time = [], now()
-                while self._unsent:
-                    exchange = self._unsent[0]
-                    if request := exchange.request:  # Otherwise its caller has left.
-                        exchange.sent_at = time
-                        requests.append(request)
-                        self._unanswered.append(exchange)
-                    self._unsent.popleft()
+                while self._unsent and len(self._unanswered) < UNANSWERED_MAX:
+                    try:
+                        exchange = self._unsent.popleft()
+                    except IndexError:  # A caller has just withdrawn the last request.
+                        break
+                    exchange.sent_at = time
+                    requests.append(exchange.request)
+                    self._unanswered.append(exchange)
                 if requests or self.connection.output:
                     self.connection.send(b"".join(requests))
             except BaseException as error:  # noqa: BLE001
                 return self._break(error)
             self._sending.release()
-            if not self._unsent:
+            if not self._unsent or len(self._unanswered) >= UNANSWERED_MAX:
                 return
 
     def _break(self, error: BaseException) -> None:
@@ -170,6 +185,7 @@ class ThreadChannel(Channel):
 
     async def _wait(self, runtime: Runtime, exchange: Exchange, seconds: float) -> None:
         assert self.connection
+        seconds = min(seconds, CHECK_INTERVAL)
 
         def has_work() -> object:
             return exchange.is_done or self.failure or not self._reader

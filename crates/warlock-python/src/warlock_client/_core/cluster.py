@@ -7,7 +7,7 @@ from contextlib import nullcontext, suppress
 from typing import Any
 
 from ..errors import Rejected
-from .channel import REQUEST_BYTES_MAX, Channel, Interrupted, new_channel
+from .channel import REQUEST_BYTES_MAX, Channel, Exchange, Interrupted, new_channel
 from .connection import Connection, silence
 from .connector import FAILURES, Connector, hello
 from .login import Logins, Node
@@ -126,15 +126,19 @@ class Cluster:
             channel = await self._open_channel(runtime, node, retry)
         assert channel.connection
         timeout, was_unknown = retry.timeout(), retry.is_unknown
+        exchange = Exchange(request, retry.deadline)
         try:
             if self._is_discovery_due():
-                self.connector.admit(node, await channel.exchange(runtime, timeout, DISCOVERY))
+                discovery = Exchange(DISCOVERY, retry.deadline)
+                self.connector.admit(node, await channel.exchange(runtime, timeout, discovery))
             retry.is_unknown = True
-            return served(await channel.exchange(runtime, timeout, request), retry, was_unknown)
+            return served(await channel.exchange(runtime, timeout, exchange), retry, was_unknown)
         except FAILURES as failure:
             self._blame(channel.connection, failure)
             raise
         finally:
+            if exchange.is_withdrawn:
+                retry.is_unknown = was_unknown
             if self._is_closed:
                 channel.retire()
 

@@ -87,6 +87,7 @@ class Connection:
 
     def send(self, request: bytes = b"") -> None:
         """Sends as much as the socket takes, and leaves the rest in `output`."""
+        self._check_process()
         if self._tls and request:
             with self._tls_mutex:
                 rest = memoryview(request)
@@ -132,9 +133,7 @@ class Connection:
                 self._socket.shutdown(socket.SHUT_RDWR)
 
     def _read(self) -> bytes:
-        # A greenlet that waited during a fork runs on in the child.
-        if os.getpid() != self._pid:
-            raise ConnectionError("the connection belongs to the parent process")
+        self._check_process()
         try:
             data = self._socket.recv(CHUNK_BYTES)
         except BlockingIOError:
@@ -152,6 +151,9 @@ class Connection:
     async def _wait(self, runtime: Runtime, timeout: float, *, write: bool) -> None:
         if not await runtime.ready(self.descriptor, timeout, write=write):
             raise silence(timeout)
+
+    def _check_process(self) -> None:
+        # A greenlet that waited during a fork runs on in the child.
         if os.getpid() != self._pid:
             raise ConnectionError("the connection belongs to the parent process")
 

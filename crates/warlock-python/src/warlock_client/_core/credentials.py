@@ -75,5 +75,5 @@ def read_credentials(source: Source) -> dict[str, str]:
         raise ValueError(f"{path}: there are no credentials in it")
     for name, value in parts.items():
         if not value:
-            raise ValueError(f"{path}: the section [{name}] has no certificate or key in it")
+            raise ValueError(f"{path}: the section [{name}] is empty")
     return parts
