@@ -130,9 +130,10 @@ impl Client {
     /// A client like this one, with a connection of its own, that does or does not learn the
     /// addresses of the cluster's voters. A new client does.
     ///
-    /// It asks the node that it is connected to, at once and then every two seconds. When that node
-    /// fails, the learned addresses are tried along with the given ones, under the same login and
-    /// TLS. One that cannot be reached delays the others by 50 ms.
+    /// It asks the node that it is connected to, at once and then every two seconds, or every 15
+    /// while it has a session. When that node fails, the learned addresses are tried along with the
+    /// given ones, under the same login and TLS. One that cannot be reached delays the others by
+    /// 50 ms.
     ///
     /// Nothing is learned over a Unix socket, or from a node with `client.role = "master"`. A
     /// password that was given for a loopback address is sent to other machines only under TLS.
@@ -231,6 +232,11 @@ impl Client {
 
     pub(crate) fn keeper(&self) -> &SharedKeeper {
         &self.shared.keeper
+    }
+
+    /// Makes the questions for the members rare for as long as the result is kept.
+    pub(crate) fn enter_session(&self) -> Option<Arc<()>> {
+        self.shared.dialer.members.as_ref().map(|members| members.enter_session())
     }
 
     pub(crate) fn call_session(&self) -> &CallSession {

@@ -240,7 +240,9 @@ impl Driver {
                 () = gave_up(wanted), if draining => {}
                 () = &mut pause, if self.survey.is_some() && !draining => {
                     pause.as_mut().reset(Instant::now() + SURVEY_EVERY);
-                    self.ask_for_members();
+                    if self.survey.as_ref().is_some_and(Survey::is_due) {
+                        self.ask_for_members();
+                    }
                 }
             }
         }

@@ -3,17 +3,26 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use warlock_resp::Value;
 
+use crate::clock;
 use crate::limits::MEMBERS_MAX;
 use crate::login::Login;
 use crate::login::address::{Address, host_of, is_socket_path};
 use crate::reply::field;
 
+/// How often a client with a session asks for the members, so that a holder is all but silent.
+const SESSION_SURVEY_EVERY: Duration = Duration::from_secs(15);
+
 /// What a client and its sessions have learned.
 #[derive(Debug, Default)]
-pub(crate) struct Members(Mutex<Book>);
+pub(crate) struct Members {
+    book: Mutex<Book>,
+    /// Each session of the client holds a clone.
+    sessions: Arc<()>,
+}
 
 #[derive(Debug, Default)]
 struct Book {
@@ -21,6 +30,8 @@ struct Book {
     view: u64,
     /// By node id.
     addresses: BTreeMap<u64, String>,
+    /// When a node has last named them, by `clock::now`.
+    entered: Duration,
 }
 
 /// Enters what the node of one connection says.
@@ -37,6 +48,11 @@ impl Members {
         self.book().addresses.values().cloned().collect()
     }
 
+    /// Makes the surveys rare for as long as the result is kept.
+    pub(crate) fn enter_session(&self) -> Arc<()> {
+        Arc::clone(&self.sessions)
+    }
+
     /// The survey for a connection to `node`. Who chose a Unix socket does not want the network.
     pub(crate) fn survey(self: &Arc<Self>, node: &str, login: &Login) -> Option<Survey> {
         let is_exposed = login.auth().is_some() && login.tls().is_none();
@@ -48,11 +64,17 @@ impl Members {
     }
 
     fn book(&self) -> MutexGuard<'_, Book> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Survey {
+    /// Whether a connection that has asked before should ask again.
+    pub(crate) fn is_due(&self) -> bool {
+        Arc::strong_count(&self.members.sessions) == 1
+            || clock::now() >= self.members.book().entered + SESSION_SURVEY_EVERY
+    }
+
     /// Takes a reply to the open question. Returns whether the node names members at all.
     pub(crate) fn enter(&self, reply: &Value) -> bool {
         let named: Option<BTreeMap<u64, String>> = field(reply, "voters");
@@ -66,7 +88,7 @@ impl Survey {
                 Some((id, self.usable(&text).or_else(|| before.remove(&id))?))
             };
             let addresses = named.into_iter().filter_map(address).take(MEMBERS_MAX).collect();
-            *book = Book { view, addresses };
+            *book = Book { view, addresses, entered: clock::now() };
         }
         true
     }

@@ -40,6 +40,7 @@ struct Shared {
     /// Held while a replacement is opened.
     replacing: tokio::sync::Mutex<()>,
     is_closed: watch::Sender<bool>,
+    _rare_surveys: Option<Arc<()>>,
 }
 
 impl Client {
@@ -66,7 +67,8 @@ impl Client {
         }
         let first = Core::open(self, ttl, Instant::now() + timeout).await?;
         let (current, (replacing, is_closed)) = (Mutex::new(first.clone()), Default::default());
-        Ok(Session(Arc::new(Shared { first, current, replacing, is_closed })))
+        let _rare_surveys = self.enter_session();
+        Ok(Session(Arc::new(Shared { first, current, replacing, is_closed, _rare_surveys })))
     }
 }
 

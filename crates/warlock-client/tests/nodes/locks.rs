@@ -13,9 +13,9 @@ use crate::node::{Act, Node, PATIENCE, client, reply};
 pub(crate) const TTL: Duration = SESSION_TTL_MAX;
 
 /// The reply to `SESSION.INFO` after a grant to the first owner.
-const INFO: &str = "%5\r\n+name\r\n+\r\n+timeout\r\n:1\r\n+age\r\n:0\r\n+ttl\r\n:1\r\n+locks\r\n*1\r\n\
-    %7\r\n+owner\r\n+warlock-client#1.0\r\n+token\r\n:8\r\n+permits\r\n:1\r\n+session\r\n:1\r\n\
-    +age\r\n:0\r\n+ttl\r\n:1\r\n+names\r\n*1\r\n+job\r\n";
+const INFO: &str = "%5\r\n+name\r\n+\r\n+timeout\r\n:1\r\n+age\r\n:0\r\n+ttl\r\n:1\r\n\
+    +locks\r\n*1\r\n%7\r\n+owner\r\n+warlock-client#1.0\r\n+token\r\n:8\r\n+permits\r\n:1\r\n\
+    +session\r\n:1\r\n+age\r\n:0\r\n+ttl\r\n:1\r\n+names\r\n*1\r\n+job\r\n";
 
 /// What a node says that has session 1 at the log time 1000, and grants everything as token 7.
 pub(crate) fn usual(arguments: &[Vec<u8>]) -> Act {

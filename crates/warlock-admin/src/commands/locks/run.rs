@@ -77,7 +77,7 @@ pub(super) async fn run(
         Ok(Err(Error::Lost(reason))) => {
             Err(Failure::new(ErrorCode::LockLost, format!("the program was not started: {reason}")))
         }
-        Ok(Err(error)) => Err(error.into()),
+        Ok(Err(error)) => Err(unavailable(error)),
         Err(signal) => Ok(ended_by(signal.as_raw()).into()),
     };
     // If the requests are lost, the session expires with its TTL.
@@ -199,6 +199,14 @@ fn name() -> String {
     let mut host = system.nodename().to_string_lossy().into_owned();
     host.retain(|character| character.is_ascii_graphic());
     format!("warlock-admin:{}@{host}", process::id())
+}
+
+/// The failure of a wait. Without an answer, its status is that of a cluster that is out of reach.
+fn unavailable(error: Error) -> Failure {
+    let Error::Refused(reason) = error else { return error.into() };
+    let has_node = ErrorCode::of_reply(&reason) == Some(ErrorCode::ClusterDown);
+    let code = if has_node { ErrorCode::NoMajority } else { ErrorCode::CannotConnect };
+    Failure::new(code, format!("the cluster has not answered in time: {reason}"))
 }
 
 /// The failure for a lock that the cluster has reported as busy, with its holder if possible.
