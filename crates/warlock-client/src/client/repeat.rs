@@ -126,11 +126,11 @@ impl Client {
                     return Repeated { result, sent, was_unknown: is_doubtful };
                 }
             };
-            let error = match error {
-                Error::Refused(_) => refusal.insert(error).clone(),
-                Error::Connect { .. } if !error.is_tls() => refusal.clone().unwrap_or(error),
-                error => error,
-            };
+            if matches!(error, Error::Refused(_)) {
+                refusal = Some(error.clone());
+            }
+            let is_unreached = matches!(error, Error::Connect { .. }) && !error.is_tls();
+            let error = refusal.clone().filter(|_| is_unreached).unwrap_or(error);
             let is_hidden = was_unknown && !error.is_unknown();
             was_unknown |= error.is_unknown();
             if attempt.number == started {

@@ -130,12 +130,13 @@ impl Session {
             }
             let core = Core::open(self.client(), self.0.first.ttl, deadline).await?;
             let mut current = self.0.current();
-            // The requests of a lost session would stay ahead in their queues until it expires.
-            let is_closed = *self.0.is_closed.borrow();
-            close_later(&match is_closed {
-                true => core.clone(),
-                false => std::mem::replace(&mut current, core.clone()),
-            });
+            if self.is_closed() {
+                close_later(&core);
+            } else {
+                // The requests of a lost session would stay ahead in their queues until it expires.
+                close_later(&current);
+                *current = Arc::clone(&core);
+            }
             Ok(core)
         };
         let mut is_closed = self.0.is_closed.subscribe();
