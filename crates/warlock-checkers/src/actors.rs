@@ -9,9 +9,11 @@
 //! client receives can be traced to its source.
 
 mod actor;
+pub(crate) mod caller;
 mod contender;
 pub mod etcd;
 mod feeds;
+pub(crate) mod holder;
 mod journal;
 mod repeater;
 mod roles;
@@ -19,9 +21,11 @@ pub mod sharer;
 mod single;
 
 pub use actor::{Actor, Pace, Step};
+pub use caller::CallerLog;
 pub use contender::{Claim, Effort, Move};
 pub use feeds::Edit;
 pub use feeds::{EXPIRING, Entry, Reading};
+pub use holder::{HolderLog, HolderTally};
 pub use journal::{Deed, DeedId, Fate, Heard, Hearing, Journal, Phase, Queue, Tally, What};
 #[cfg(test)]
 pub(crate) use repeater::Attempt;

@@ -4,8 +4,10 @@ use std::collections::VecDeque;
 
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
+use super::caller::{CallRequest, Calling};
 use super::contender::Contest;
 use super::feeds::Following;
+use super::holder::{Origin, Session};
 use super::repeater::{Attempt, Repeating};
 use super::roles::Closing;
 use super::sharer::Question;
@@ -46,6 +48,9 @@ pub struct Actor {
     pub(super) closing: Closing,
     pub(super) contest: Contest,
     pub(super) repeating: Repeating,
+    pub(super) calling: Calling,
+    /// The session of a holder.
+    pub(super) session: Option<Session>,
     pace: Pace,
     /// When it asks the next thing, or gives up on the last.
     due_ns: u64,
@@ -71,6 +76,8 @@ pub(super) struct Connection {
     /// Its place in the journal, once it listens.
     hearing: Option<usize>,
     pub(super) is_cached: [bool; CACHED_KEYS],
+    /// The sessions whose streams it has requested.
+    pub(super) watched: Vec<u64>,
 }
 
 /// A reply that is to come.
@@ -100,6 +107,12 @@ pub(super) enum Expected {
     Value(usize),
     /// What came of an exactly-once call.
     Once(Attempt),
+    /// The reply to a request of a caller.
+    Call(CallRequest),
+    /// The reply to the command of a holder with this index.
+    Holder(usize),
+    /// The reply to such a command that begins a stream. After an error, the connection is useless.
+    Stream(usize),
     /// Something about a shared object.
     Shared(Question),
     /// That to the call on etcd keys with this number.
@@ -120,6 +133,8 @@ impl Actor {
             closing,
             contest: Contest::default(),
             repeating: Repeating::default(),
+            calling: Calling::default(),
+            session: None,
             pace,
             due_ns: 0,
             connection,
@@ -159,6 +174,7 @@ impl Actor {
         );
         let is_bound = is_bound
             || matches!(self.role, Role::Editor | Role::Follower | Role::Sharer)
+            || matches!(self.role, Role::Caller | Role::Holder)
             || matches!(self.role, Role::EtcdWriter | Role::EtcdFollower);
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
@@ -222,6 +238,12 @@ impl Actor {
         journal.begin(self.number, node, what, now_ns)
     }
 
+    /// Identifies its connection.
+    pub(super) fn origin(&self) -> Origin {
+        let node = self.connection.node.expect("only a connected actor sends and receives");
+        Origin { actor: self.number, node, opened_ns: self.connection.opened_ns }
+    }
+
     /// Adds a command, whose words have spaces between them, to what is sent next.
     pub(super) fn ask(&mut self, command: &str, expected: Expected) {
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
@@ -257,6 +279,9 @@ impl Actor {
             journal.tally.dismissed += 1;
             return false;
         }
+        if let (Value::Push(push), Role::Holder) = (value, self.role) {
+            return self.take_change(push, now_ns, journal);
+        }
         if let Some(all) = self.unasked(value) {
             all.into_iter().for_each(|heard| self.hear(heard, journal));
             return true;
@@ -267,6 +292,10 @@ impl Actor {
         let moment = (self.connection.node.unwrap_or_default(), now_ns);
         let goes_on = if let Expected::Once(attempt) = expected
             && let Some(goes_on) = self.take_answer(attempt, value, moment, journal)
+        {
+            goes_on
+        } else if let Expected::Call(request) = expected
+            && let Some(goes_on) = self.take_call_reply(request, value, moment, journal)
         {
             goes_on
         } else if let Expected::Shared(question) = expected
@@ -305,6 +334,10 @@ impl Actor {
                 });
             }
             Expected::Aside | Expected::Subscribed | Expected::Once(_) | Expected::Shared(_) => {}
+            Expected::Call(_) => _ = self.wonder(&format!("{reply:?} for {expected:?}"), journal),
+            Expected::Holder(sent) | Expected::Stream(sent) => {
+                self.take_holder_reply(sent, reply, at_ns, journal);
+            }
             Expected::Entries | Expected::Bounds => {
                 let moment = (self.connection.node.expect("it has had a reply"), at_ns);
                 let taken = match expected == Expected::Entries {
@@ -361,7 +394,9 @@ impl Actor {
         // A connection whose wait was ended must be as good as a new one.
         self.connection.is_spoilt |= !matches!(code, "UNBLOCKED" | "UNKNOWN");
         self.connection.is_spoilt |= self.random.chance(500);
-        !matches!(expected, Expected::Aside | Expected::Subscribed)
+        self.connection.is_spoilt &= !(self.role == Role::Holder && journal.keeps_streams);
+        !matches!(expected, Expected::Aside | Expected::Subscribed | Expected::Stream(_))
+            && expected != Expected::Call(CallRequest::Hello)
     }
 
     /// What a push says, if it is one that confirms nothing.
@@ -398,7 +433,7 @@ impl Actor {
     }
 
     /// Notes what no node may say; the connection is of no use after it.
-    fn wonder(&self, what: &str, journal: &mut Journal) -> bool {
+    pub(super) fn wonder(&self, what: &str, journal: &mut Journal) -> bool {
         let node = self.connection.node.unwrap_or_default();
         journal.oddities.push(format!("n{node} sends a{} {what}", self.number));
         false
@@ -419,6 +454,7 @@ impl Connection {
             wants_reason: false,
             hearing: None,
             is_cached: [false; CACHED_KEYS],
+            watched: Vec::new(),
         }
     }
 }
@@ -430,6 +466,9 @@ impl Expected {
             Self::Found(id) | Self::Made(id) | Self::Removed(id) | Self::Verdict(id) => Some(id),
             Self::Aside
             | Self::Once(_)
+            | Self::Call(_)
+            | Self::Holder(_)
+            | Self::Stream(_)
             | Self::Shared(_)
             | Self::Etcd(_)
             | Self::Entries

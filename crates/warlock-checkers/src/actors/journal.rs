@@ -20,11 +20,15 @@ pub struct Journal {
     /// Nodes can tell how long a request has waited: the feature version is new, and no clock has
     /// stood still.
     pub refuses_late: bool,
+    /// Holders stay with a node that refuses them, so their streams last until it has caught up.
+    pub keeps_streams: bool,
     /// In the order in which they were asked.
     pub deeds: Vec<Deed>,
     pub hearings: Vec<Hearing>,
     /// What repeaters were told of their calls, in that order.
     pub told: Vec<super::Told>,
+    pub callers: super::CallerLog,
+    pub holders: super::HolderLog,
     /// What the followers of the feed were told.
     pub readings: Vec<Reading>,
     pub sharing: super::sharer::Sharing,

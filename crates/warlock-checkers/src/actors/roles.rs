@@ -1,6 +1,7 @@
 //! What each kind of actor asks for.
 
 use super::actor::Expected;
+use super::caller::CallRequest;
 use super::feeds::SELECT_FED;
 use super::sharer::SELECT_SHARED;
 use super::{Actor, CACHED_KEYS, DeedId, Fate, Journal, LOCK_MS, Queue, What};
@@ -32,6 +33,10 @@ pub enum Role {
     Scripter,
     /// Repeats exactly-once calls until they are answered.
     Repeater,
+    /// Sends calls whose serials have gaps, repeats them, and gives some up.
+    Caller,
+    /// Follows the stream of its session, takes locks with limits, and commits sections.
+    Holder,
     /// Changes and reads shared objects.
     Sharer,
     /// Sends transactions on etcd keys, keeps leases, and compacts.
@@ -54,6 +59,12 @@ impl Role {
     #[must_use]
     pub fn of_locks() -> Vec<Self> {
         [&[Self::Contender; 6][..], &[Self::Scripter], &[Self::Repeater; 2]].concat()
+    }
+
+    /// Those that use the protocol of the lock libraries.
+    #[must_use]
+    pub fn of_sessions() -> Vec<Self> {
+        [&[Self::Holder; 4][..], &[Self::Caller]].concat()
     }
 
     /// Those that use messages and caches.
@@ -100,7 +111,11 @@ const ANY_WRITE: &str = "INCR n";
 impl Actor {
     /// The first commands of a connection.
     pub(super) fn greet(&mut self) {
+        if self.role == Role::Caller {
+            return self.ask("HELLO 3 IDENTIFY caller", Expected::Call(CallRequest::Hello));
+        }
         let is_resp3 = matches!(self.role, Role::Tracker | Role::Follower | Role::Sharer)
+            || self.role == Role::Holder
             || self.random.chance(500);
         self.ask(if is_resp3 { "HELLO 3" } else { "PING" }, Expected::Aside);
         let tracking = self.random.pick(&["ON", "ON", "ON BCAST PREFIX k"]);
@@ -119,6 +134,8 @@ impl Actor {
             | Role::Subscriber
             | Role::Contender
             | Role::Repeater
+            | Role::Caller
+            | Role::Holder
             | Role::EtcdWriter
             | Role::EtcdFollower
             | Role::Scripter => &[],
@@ -157,6 +174,8 @@ impl Actor {
             Role::Contender => self.contend(now_ns, journal),
             Role::Scripter => self.run_script(now_ns, journal),
             Role::Repeater => self.repeat(now_ns),
+            Role::Caller => self.call(now_ns),
+            Role::Holder => self.hold(now_ns, &mut journal.holders),
             Role::Sharer => self.share(journal),
             Role::EtcdWriter => several.for_each(|_| self.call_etcd(now_ns, &mut journal.etcd)),
             Role::EtcdFollower => self.call_etcd(now_ns, &mut journal.etcd),

@@ -1,6 +1,8 @@
 //! Runs all checkers on the journal of the client actors.
 
 mod caches;
+mod calls;
+mod commits;
 mod duplicates;
 mod elements;
 mod endless;
@@ -8,13 +10,17 @@ mod etcd;
 mod fairness;
 mod feeds;
 mod grants;
+#[cfg(test)]
+mod holder_story;
 mod lifetimes;
+mod limits;
 mod locks;
 mod messages;
 mod once;
 mod scripts;
 #[cfg(test)]
 mod story;
+mod streams;
 mod timeouts;
 
 pub use self::etcd::judge_etcd;
@@ -38,6 +44,10 @@ use crate::actors::Journal;
 /// | late duplicates | a request that was repeated and released is not granted again |
 /// | scripts | each happens once and whole, or not at all if it is beyond its budget |
 /// | exactly once | a repeated call has one execution and one answer |
+/// | session streams | a stream tells every grant and every end once, in order, with its cause |
+/// | calls | a call runs once, after the one that it names, and never below the lowest serial |
+/// | commits | a section writes all or nothing, as its reply says, and releases its lock |
+/// | limits | waits and holds end at their limits, and the holder's deadline comes first |
 /// | endless waits | in the end all who wait are served, and all who listen hear |
 ///
 /// # Errors
@@ -58,6 +68,11 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     duplicates::never_granted(journal)?;
     scripts::whole_or_not_at_all(journal)?;
     once::one_execution_one_answer(journal, bound)?;
+    streams::complete_and_ordered(&journal.holders)?;
+    calls::once_and_in_order(&journal.callers.exchanges, bound)?;
+    commits::all_or_nothing(&journal.holders)?;
+    limits::never_early(&journal.holders, bound)?;
+    limits::never_late(&journal.holders, bound)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)
 }

@@ -124,6 +124,7 @@ impl Cast {
         if self.has_locks {
             roles.extend(Role::of_locks());
             roles.extend([Role::Sharer; 2]);
+            roles.extend(Role::of_sessions());
         }
         roles.extend(self.has_eviction.then_some(Role::Hoarder));
         roles.extend((!roles.is_empty()).then_some(Role::Closer));
@@ -144,6 +145,8 @@ impl ClientActors {
         let patience_ns = profile.request_timeout + 1500 * MILLISECOND;
         let actor = |(number, role)| {
             let think_ns = if role == Role::Closer { 50 * MILLISECOND } else { think };
+            // A section takes a holder several steps.
+            let think_ns = if role == Role::Holder { think / 2 } else { think_ns };
             let pace = Pace { think_ns, stay_ns: stay, patience_ns };
             Player::Actor(Box::new(Actor::new(number, role, pace, seed)))
         };
@@ -165,6 +168,7 @@ impl ClientActors {
                     || profile.has_local_limits
                     || profile.weights.upgrade > 0,
                 has_close_reasons: true,
+                keeps_streams: seed.is_multiple_of(2),
                 etcd: Calls::new(profile.cast.overflows),
                 ..Journal::default()
             },
@@ -410,6 +414,16 @@ impl World {
         counters.invalidations = tally.invalidations;
         counters.listener_dismissed = tally.dismissed;
         counters.calls_retried = self.actors.journal.retried_calls();
+        [counters.calls_decided, counters.calls_early, counters.calls_below_lowest] =
+            self.actors.journal.callers.counts();
+        let holders = self.actors.journal.holders.tally();
+        counters.streams_resumed = holders.streams_resumed;
+        counters.grants_pushed = holders.grants_pushed;
+        counters.holds_forced = holders.holds_forced;
+        counters.holds_overdue = holders.holds_overdue;
+        counters.lock_waits_ended = holders.waits_timed_out;
+        counters.sessions_over = holders.sessions_over;
+        (counters.commits, counters.commits_aborted) = (holders.commits, holders.commits_aborted);
         (counters.grants, counters.fenced) = (tally.grants, tally.fenced);
         (counters.scripts, counters.scripts_undone) = (tally.scripts, tally.scripts_undone);
         let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());

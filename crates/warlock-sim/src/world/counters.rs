@@ -331,6 +331,28 @@ counters! {
     fenced,
     /// Exactly-once calls that were answered only when they were sent again.
     calls_retried,
+    /// Attempts of `SESSION.CALL` that were decided.
+    calls_decided,
+    /// Attempts that came before the call that they had to follow.
+    calls_early,
+    /// Attempts that were refused because they were below the lowest serial.
+    calls_below_lowest,
+    /// Streams of sessions that began with a hold or a wait.
+    streams_resumed,
+    /// Grants that streams pushed.
+    grants_pushed,
+    /// Ends of forced holds that streams pushed.
+    holds_forced,
+    /// Ends of overdue holds that streams pushed.
+    holds_overdue,
+    /// Timeouts of waits that streams pushed.
+    lock_waits_ended,
+    /// Ends of sessions that streams pushed.
+    sessions_over,
+    /// Commits that wrote everything.
+    commits,
+    /// Commits that wrote nothing because a write failed.
+    commits_aborted,
     /// Scripts that ran to their end.
     scripts,
     /// Scripts that ran out of their budget.

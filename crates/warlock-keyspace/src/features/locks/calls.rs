@@ -131,7 +131,8 @@ impl Calls<'_, '_> {
             return Ok(if is_run { SerialStatus::Unused } else { SerialStatus::Dropped });
         }
         if !window.is_executed(number) || mutant!(CallRunsAgain) {
-            let is_next = after < window.lowest() || window.is_executed(after);
+            let is_next =
+                after < window.lowest() || window.is_executed(after) || mutant!(CallIgnoresAfter);
             let fits = number - window.lowest() < CALL_WINDOW;
             return Ok(if is_next && fits { SerialStatus::Unused } else { SerialStatus::Early });
         }

@@ -246,7 +246,8 @@ impl Pushes<'_> {
 
     pub(super) fn dismiss_if_subscribed(&mut self, reason: &str, turn: &mut Turn) {
         let state = &self.state;
-        if state.is_subscribed() || state.tracking.is_some() || state.stream_user.is_some() {
+        let has_stream = state.stream_user.is_some() && !mutant!(StreamOutlivesGap);
+        if state.is_subscribed() || state.tracking.is_some() || has_stream {
             self.dismiss(reason, turn);
         }
     }

@@ -108,6 +108,7 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     match (waiting, step.caller()) {
         (Waiting::Block(_), Some(caller)) => claim.client = Some(make_ready(step.scope, caller)),
         (Waiting::Block(_), None) => waiting = Waiting::None,
+        (Waiting::Queue(_), _) if mutant!(WaitOutlastsLimit) => {}
         (Waiting::Queue(ms @ 1..), _) => claim.deadline_ms = Some(claim.since_ms + ms),
         (Waiting::Queue(_) | Waiting::None, _) => {}
     }
