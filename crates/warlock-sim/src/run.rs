@@ -150,6 +150,11 @@ mod tests {
     }
 
     #[test]
+    fn a_stream_that_has_missed_changes_answers_no_renewal() {
+        assert_eq!(run_seed(7_000_367, &Options::default()).verdict, Verdict::Passed);
+    }
+
+    #[test]
     fn clusters_of_every_size_run() {
         for nodes in 1..=7 {
             let options = Options { nodes: Some(nodes), ..Options::default() };

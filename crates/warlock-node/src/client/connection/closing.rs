@@ -9,6 +9,8 @@ pub(super) struct Closing {
     fault: Option<Fault>,
     /// That has happened. The client may still be sending.
     was_at_fault: bool,
+    /// The connection closes at once, and nothing more is sent.
+    is_cut: bool,
 }
 
 /// How a connection ends that cannot go on.
@@ -29,6 +31,15 @@ impl Closing {
     /// Closes after `QUIT`. Later input is not run, so an error in it is not reported either.
     pub(super) fn begin_without_fault(&mut self) {
         (self.has_begun, self.fault) = (true, None);
+    }
+
+    /// Closes without the replies that are still owed.
+    pub(super) const fn cut(&mut self) {
+        self.is_cut = true;
+    }
+
+    pub(super) const fn is_cut(&self) -> bool {
+        self.is_cut
     }
 
     pub(super) fn fail(&mut self, fault: Fault) {

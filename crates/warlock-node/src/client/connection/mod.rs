@@ -190,6 +190,9 @@ impl Connection {
 
     /// Sends what `stream` takes in one call. A broken connection is an error; a full one is not.
     pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
+        if self.pipeline.closing.is_cut() {
+            return self.pipeline.output.flush(&mut io::sink(), turn.now).map(drop);
+        }
         let sent = match self.pipeline.output.flush(stream, turn.now) {
             Err(_) if self.outlives_stream() => {
                 self.pipeline.output.flush(&mut io::sink(), turn.now)
@@ -416,6 +419,7 @@ impl Connection {
         // Guesses that were left behind must not use up the verdicts of their address.
         let has_left = self.ended || self.pipeline.arrivals.has_hung_up();
         self.is_displaced
+            || self.pipeline.closing.is_cut()
             || (self.ended && self.pipeline.wait.is_unbounded())
             || (has_left && self.is_throttled())
             || ((self.pipeline.closing.has_begun() || turn.stopping) && self.pipeline.is_quiet())

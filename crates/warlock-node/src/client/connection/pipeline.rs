@@ -121,11 +121,15 @@ impl Pipeline {
     /// Lets `act` push to the client, which may close the connection.
     pub(super) fn with_pushes<T>(&mut self, act: impl FnOnce(&mut Pushes<'_>) -> T) -> T {
         let Self { state, output, subscriptions, closing, wait, .. } = self;
-        let is_blocked = wait.is_blocked();
+        let (is_blocked, has_stream) = (wait.is_blocked(), state.stream_user.is_some());
         let mut pushes =
             Pushes { state, output, subscriptions, closing, is_blocked, is_expelled: false };
         let result = act(&mut pushes);
         if pushes.is_expelled {
+            // The reply to a renewal would tell the client that its stream has missed nothing.
+            if has_stream && self.awaits_log() {
+                self.closing.cut();
+            }
             self.drop_deferred();
             self.report_fault();
         }
