@@ -7,4 +7,5 @@ mod memory;
 mod registry;
 mod routes;
 mod server;
+mod sessions;
 mod watch;

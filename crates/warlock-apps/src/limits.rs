@@ -23,6 +23,9 @@ pub(crate) const NAME_BYTES_MAX: usize = 1024;
 /// Limit (web): Objects or topics of one WebSocket. A further one is refused.
 pub(crate) const NAMES_MAX: usize = 256;
 
+/// Bytes of a message on the stream of a session.
+pub(crate) const SESSION_MESSAGE_BYTES_MAX: usize = KIB;
+
 /// Bytes of a message to `/v1/objects`.
 pub(crate) const OBJECT_MESSAGE_BYTES_MAX: usize = MIB;
 

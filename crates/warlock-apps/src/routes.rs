@@ -1,4 +1,4 @@
-//! The WebSocket routes: shared objects, Yjs documents, signalling, streams and rooms.
+//! The WebSocket routes: shared objects, Yjs documents, signalling, streams, rooms and sessions.
 //!
 //! Each socket is one task that handles one thing at a time: a message of its client, or news from
 //! its `Interest`. It keeps only positions, and the node keeps the data.
@@ -7,23 +7,26 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
+use axum::http::header::SEC_WEBSOCKET_KEY;
 use axum::http::request::Parts;
 use axum::response::Response;
 use bytes::Bytes;
-use warlock_bridge::auth::Gateway;
+use warlock_bridge::auth::{Caller, Gateway};
 use warlock_bridge::limits::SIGNAL_BYTES_MAX;
 use warlock_bridge::problem::{Problem, invalid};
 
 use crate::limits::{
     DOCUMENT_BYTES_MAX, NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, ROOM_PACKET_BYTES_MAX,
+    SESSION_MESSAGE_BYTES_MAX,
 };
 use crate::objects;
 use crate::rooms::{self, Voters};
 use crate::sockets::handshake::Handshake;
-use crate::sockets::{signal, streams, tail};
+use crate::sockets::{sessions, signal, streams, tail};
 use crate::yjs::{self, Merger};
+use warlock_gateway::feeds::SessionStream;
 use warlock_gateway::parameters::{Given, Kind, Parameter, TICKET};
-use warlock_gateway::routes::Application;
+use warlock_gateway::routes::{Application, session_in};
 use warlock_gateway::text::name_in;
 
 const LOGIN: &[Parameter] = &[TICKET];
@@ -37,12 +40,22 @@ const FOLLOW: &[Parameter] = &[
     TICKET,
 ];
 
+const WATCH: &[Parameter] = &[
+    Parameter {
+        name: "noloop",
+        kind: Kind::Flag,
+        help: "Leave out the changes that a command naming the session reports in its own reply.",
+    },
+    TICKET,
+];
+
 warlock_gateway::routes! {
     "/v1/objects" get(share_objects) => LOGIN;
     "/v1/yjs/{*doc}" get(edit_document) => LOGIN;
     "/v1/signal" get(relay_signals) => LOGIN;
     "/v1/streams/{*key}" get(follow_stream) => FOLLOW;
     "/v1/rooms/{*channel}" get(vote_in_room) => LOGIN;
+    "/v1/sessions/{id}/stream" get(watch_session) => WATCH;
 }
 
 /// The routes of all WebSockets.
@@ -107,6 +120,36 @@ async fn vote_in_room(
     let (given, channel) = (Given::parse(LOGIN, &parts.uri, &[])?, key_in(&parts)?);
     let handshake = Handshake::new(&gateway, parts, &given).await?;
     Ok(handshake.accept(ROOM_PACKET_BYTES_MAX, |socket| rooms::serve(socket, channel, voters)))
+}
+
+/// Follow the locks of a session
+///
+/// Each message is a JSON object with a `kind`. The first is a `snapshot` with `time`, `last_token`
+/// and `requests`. The kinds `granted`, `withdrawn`, `ended` and `over` follow without a gap, with
+/// `owner`, `token`, `time`, `cause`, `by` and `reason` where they apply. On a WebSocket, the
+/// client renews the session with `{"kind": "renew"}`, and gets `renewed` with the `time`.
+#[cfg_attr(test, utoipa::path(get, path = "/v1/sessions/{id}/stream", tag = "sockets",
+    params(("id" = i64, Path, description = "The `id` of the session", minimum = 1)),
+    responses(
+        (status = 101, description = "A WebSocket with the messages in JSON"),
+        (status = 200, description = "Without an upgrade, the messages as server-sent events",
+            body = String, content_type = "text/event-stream"),
+        (status = 404, description = "The session has ended."),
+    )))]
+async fn watch_session(
+    State(gateway): State<Gateway>,
+    mut parts: Parts,
+) -> Result<Response, Problem> {
+    let (given, session) = (Given::parse(WATCH, &parts.uri, &[])?, session_in(&parts.uri)?);
+    let noloop = given.flag("noloop");
+    // A proxy that drops the header `Upgrade` passes the key on, and the handshake explains that.
+    if !parts.headers.contains_key(SEC_WEBSOCKET_KEY) {
+        let caller = Caller::of_stream(&gateway, &mut parts, given.text(TICKET.name)).await?;
+        return SessionStream::serve_events(caller, session, noloop).await;
+    }
+    let handshake = Handshake::new(&gateway, parts, &given).await?;
+    let serve = move |socket| sessions::serve(socket, session, noloop);
+    Ok(handshake.accept(SESSION_MESSAGE_BYTES_MAX, serve))
 }
 
 fn key_in(parts: &Parts) -> Result<Bytes, Problem> {

@@ -15,9 +15,9 @@ pub(crate) const LARGE_READ_BYTES: usize = MIB;
 pub(crate) const GUARANTEED_SHARE: usize = 8;
 
 /// Limit (HTTP): Connections from the gateway to its node; fewer if open files are short. Requests
-/// that wait for a lock or an element may take three quarters, and further ones get 503. Each takes
-/// two open files. Seven eighths may serve one request or one feed, and the rest is for short
-/// requests. The headroom of the first two comes out of that rest.
+/// that wait for a lock or an element, and streams of sessions, may take three quarters, and
+/// further ones get 503. Each takes two open files. Seven eighths may serve one request or one
+/// feed, and the rest is for short requests. The headroom of the first two comes out of that rest.
 pub const LINKS_MAX: usize = 2048;
 
 /// Shared connections of one caller and thread, for reads and again for writes.
@@ -106,7 +106,7 @@ pub(crate) const REFUSED_USERS_MAX: usize = 10_000;
 /// For so long after it has refused a client, a table of connections is reported as full.
 pub(crate) const REFUSAL_SHOWN: Duration = Duration::from_secs(10);
 
-/// The memory of one change that `GET /v1/watch` passes on. A longer one is reported as a gap.
+/// The memory of one push on a subscription. `GET /v1/watch` reports a longer one as a gap.
 pub(crate) const PUSH_BYTES_MAX: usize = 16 * KIB;
 
 /// Bytes of a message of signalling or awareness.

@@ -23,7 +23,7 @@ const STATUSES: &[(StatusCode, &[ErrorCode])] = &[
     (StatusCode::UNAUTHORIZED, &[ErrorCode::NoAuth, ErrorCode::WrongPass]),
     (StatusCode::FORBIDDEN, &[ErrorCode::NoPerm, ErrorCode::Denied]),
     (StatusCode::NOT_FOUND, &[ErrorCode::NoSession]),
-    (StatusCode::GATEWAY_TIMEOUT, &[ErrorCode::Unknown]),
+    (StatusCode::GATEWAY_TIMEOUT, &[ErrorCode::Unknown, ErrorCode::NoReply]),
     (
         StatusCode::SERVICE_UNAVAILABLE,
         &[
@@ -306,7 +306,8 @@ mod tests {
         for (error, _) in ErrorCode::ALL {
             let problem = Problem::new(*error, "");
             let is_refusal = |it: StatusCode| it.is_client_error() || it.as_u16() == 503;
-            assert_eq!(is_refusal(problem.status()), *error != ErrorCode::Unknown, "{error}");
+            let is_unknown = [ErrorCode::Unknown, ErrorCode::NoReply].contains(error);
+            assert_eq!(is_refusal(problem.status()), !is_unknown, "{error}");
             assert!(is_refusal(problem.of_read().status()), "{error}");
         }
     }

@@ -37,6 +37,9 @@ pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
 /// The time between two signs of life in an event stream.
 pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
 
+/// Renewals of one session's stream that wait for the node. The gateway reads no further one.
+pub(crate) const SESSION_RENEWALS_PENDING_MAX: usize = 16;
+
 /// The time to live of a lock or a session, unless the request names one, in milliseconds.
 pub const LEASE_TTL_MS: u64 = 30_000;
 

@@ -157,7 +157,8 @@ impl Given {
         if let Some(Value::Text(text)) = self.value(name) { Some(text) } else { None }
     }
 
-    pub(crate) fn flag(&self, name: &str) -> bool {
+    /// Whether a flag was given as true.
+    pub fn flag(&self, name: &str) -> bool {
         self.value(name) == Some(&Value::Flag(true))
     }
 

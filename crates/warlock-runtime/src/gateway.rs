@@ -182,6 +182,10 @@ impl Node for Host {
         self.node.get().is_some_and(|(shared, _)| may_be_paced(user, commands, shared))
     }
 
+    fn feature_version(&self) -> u32 {
+        self.node.get().map_or(1, |(shared, _)| shared.served_version())
+    }
+
     fn is_behind(&self) -> bool {
         self.node.get().is_some_and(|(shared, _)| shared.stalls.is_behind(clock::now()))
     }

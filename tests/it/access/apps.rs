@@ -63,6 +63,33 @@ fn a_deployment_publishes_nothing_that_exists_unless_it_is_told_to() {
 }
 
 #[test]
+fn a_page_of_an_app_follows_its_session_and_commits_a_section() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    done(node, &["app", "deploy", "poll", &site]);
+    let page = || node.gateway().with_header("Host", "poll.localhost");
+    let run =
+        |line: &str| visit(node, "poll.localhost", line).assert_status(200).json()["result"].take();
+    assert_eq!(page().get("/v1/nodes").json()["feature_version"], warlock_store::FEATURE_VERSION);
+    let id = run("SESSION.OPEN 600000");
+    let mut socket = page().socket(&format!("/v1/sessions/{id}/stream")).expect("a WebSocket");
+    socket.send(r#"{"kind": "renew"}"#.into()).unwrap();
+    let mut messages = std::iter::repeat_with(|| socket.read().unwrap()).filter(|it| it.is_text());
+    for kind in ["snapshot", "renewed"] {
+        let message = messages.next().unwrap().into_text().unwrap();
+        assert!(message.contains(kind), "{message}");
+    }
+    assert!(run("LOCK.READCOMMANDS").is_array());
+    assert_eq!(run("LOCK.GETKEYS GET app:poll:n"), json!(["app:poll:n"]));
+    assert_eq!(run(&format!("SESSION.CALL {id} 1 1 0 INCR app:poll:n")), json!([1]));
+    for (serial, key, outcome) in [(2, "app:poll:n", "COMMITTED"), (3, "other", "ABORTED")] {
+        let token = run(&format!("LOCK.ACQUIRE app:poll:job me SESSION {id}"));
+        let commit = format!("LOCK.COMMIT {id} {serial} 1 app:poll:job {token} WRITE 2 INCR {key}");
+        assert_eq!(run(&commit)[0], outcome);
+    }
+}
+
+#[test]
 fn a_refused_deployment_leaves_the_old_files() {
     let (cluster, site) = with_site();
     let node = cluster.node(1);

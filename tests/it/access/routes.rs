@@ -28,10 +28,11 @@ const WITHOUT_NAMES: [&str; 11] = [
 const YJS_REQUEST: &str = "\0\0\x01\0";
 
 /// The routes that stay open: a request of the user `app`, and its first message on a WebSocket.
-const LASTING: [(&str, &str, Option<&str>); 7] = [
+const LASTING: [(&str, &str, Option<&str>); 8] = [
     ("/v1/feeds/{stream}", "/v1/feeds/app:feed", None),
     ("/v1/objects", "/v1/objects", Some(r#"{"kind": "hello", "since": {"app:set": null}}"#)),
     ("/v1/rooms/{channel}", "/v1/rooms/app:room", Some("32 bytes of the key of the room, and tab")),
+    ("/v1/sessions/{id}/stream", "/v1/sessions/{id}/stream", Some(r#"{"kind": "renew"}"#)),
     ("/v1/signal", "/v1/signal", Some(r#"{"type": "subscribe", "topics": ["app:topic"]}"#)),
     ("/v1/streams/{key}", "/v1/streams/app:stream", Some(r#"{"kind": "ping"}"#)),
     ("/v1/watch", "/v1/watch?match=app:*", None),
@@ -126,13 +127,18 @@ fn no_route_reaches_a_foreign_name_or_takes_a_token_that_has_ended() {
 }
 
 /// Opens a route, and waits until it has answered. The result waits for its end.
-fn open(http: Http, (_, path, greeting): (&str, &'static str, Option<&str>)) -> Box<dyn FnOnce()> {
+fn open(
+    mut http: Http,
+    (_, path, greeting): (&str, &'static str, Option<&str>),
+) -> Box<dyn FnOnce()> {
     let Some(greeting) = greeting else {
         let mut events = http.events(path, &[]).unwrap();
         events.response.assert_status(200);
         return Box::new(move || while events.receive().expect(path).is_some() {});
     };
-    let mut socket = http.socket(path).unwrap_or_else(|response| panic!("{path}: {response:?}"));
+    let session = http.json("POST", "/v1/sessions", &json!({"ttl": "10m"})).json()["id"].take();
+    let socket = http.socket(&path.replace("{id}", &session.to_string()));
+    let mut socket = socket.unwrap_or_else(|response| panic!("{path}: {response:?}"));
     let is_json = greeting.starts_with('{');
     socket.send(if is_json { greeting.into() } else { greeting.as_bytes().into() }).unwrap();
     if path == "/v1/signal" {
@@ -167,7 +173,7 @@ fn every_stream_and_socket_ends_with_its_token_and_with_its_right() {
         if is_logout {
             bearer(cluster.node(3), &token).request("DELETE", "/v1/login", &[], b"");
         } else {
-            admin.ok(&["ACL", "SETUSER", "app", "resetkeys", "resetchannels"]);
+            admin.ok(&["ACL", "SETUSER", "app", "resetkeys", "resetchannels", "-session.watch"]);
         }
         ends.into_iter().for_each(|end| end());
     }

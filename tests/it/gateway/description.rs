@@ -10,7 +10,8 @@ use warlock_support::seeds::seed;
 use warlock_tests::{Cluster, clients_directory};
 
 /// Generated requests cannot reach another host, stop the node, change users or block.
-const RIGHTS: &str = "~* +@all -@admin -@dangerous -@blocking -migrate -shutdown +info";
+const RIGHTS: &str =
+    "~* +@all -@admin -@dangerous -@blocking -migrate -shutdown -session.watch +info";
 
 fn top() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))

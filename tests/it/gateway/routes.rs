@@ -1,5 +1,6 @@
 //! The routes of keys, locks, sessions and commands. Each check runs on every backend.
 
+mod calls;
 mod commands;
 mod keys;
 mod locks;
@@ -27,6 +28,11 @@ fn check_all(backend: &str) {
     commands::a_pipeline_runs_in_order_and_once(node);
     commands::a_list_without_the_right_to_multi_executes_nothing(node);
     commands::renewals_pass_a_pause_in_each_wrapper(node);
+    calls::a_decided_call_has_a_result(node);
+    calls::an_undecided_call_is_a_problem(node);
+    calls::a_transaction_is_executed_once(node);
+    calls::a_commit_tells_what_was_written(node, backend);
+    calls::the_node_describes_commands(node);
     // An older backing Redis needs a script for this.
     if backend != "redis" {
         keys::conditions_need_no_further_rights(node);

@@ -2,11 +2,13 @@
 
 pub(crate) mod handshake;
 mod metered;
+pub(crate) mod sessions;
 pub(crate) mod signal;
 pub(crate) mod streams;
 pub(crate) mod tail;
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -62,9 +64,9 @@ pub(crate) enum End {
 }
 
 /// What a socket has to handle next.
-pub(crate) enum Turn {
+pub(crate) enum Turn<T = News> {
     Message(Bytes),
-    News(News),
+    News(T),
     /// [`SOCKET_PULSE`] has passed.
     Pulse,
 }
@@ -88,12 +90,21 @@ impl Socket {
 
     /// Sends what was queued, and waits for the next thing to handle.
     pub(crate) async fn next(&mut self, interest: &Interest) -> Result<Turn, End> {
+        self.next_or(interest.news()).await
+    }
+
+    /// Like [`Self::next`], with any source of `news`. Dropping that future must lose nothing.
+    pub(crate) async fn next_or<T>(
+        &mut self,
+        news: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<Turn<T>, End> {
+        let mut news = pin!(news);
         self.held.clear();
         loop {
             patiently(self.stream.flush()).await?;
             let frame = tokio::select! {
                 problem = self.caller.dismissed() => return Err(problem.into()),
-                news = interest.news() => return Ok(Turn::News(news?)),
+                news = &mut news => return Ok(Turn::News(news?)),
                 _ = self.pulse.tick() => break,
                 frame = self.stream.next() => frame,
             };

@@ -15,7 +15,9 @@ use super::gateway::Gateway;
 use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
 use crate::limits::{LOGIN_WAIT_MAX, LOGIN_WAITS_MAX};
-use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
+use crate::link::{
+    Access, Command, Identity, Login, Peer, Pool, Reply, Script, Subscription, User,
+};
 use crate::places::Place;
 use crate::problem::Problem;
 
@@ -129,6 +131,14 @@ impl Caller {
     ) -> Result<Vec<Reply>, Problem> {
         self.end_with_client();
         self.noted(self.pool.exclusive()?.send(access, &commands).await)
+    }
+
+    /// Runs a command after which the node pushes, on a connection of its own.
+    ///
+    /// # Errors
+    /// The reply is an error, or there is none.
+    pub async fn subscribe(&self, command: Command) -> Result<(Subscription, Reply), Problem> {
+        self.noted(self.pool.subscribe(command).await)
     }
 
     /// Whether the command with this name runs no script and changes nothing.

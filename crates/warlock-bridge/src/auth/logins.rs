@@ -13,15 +13,12 @@ use super::gateway::Gateway;
 use super::header::{Shown, password, require_privacy};
 use super::passes::Purpose;
 use crate::limits::{TICKET_TTL, TOKEN_TTL};
-use crate::link::{Access, Command, Exclusive, Identity, Login, Peer};
+use crate::link::{Access, Identity, Login, Peer};
 use crate::problem::Problem;
 
 /// Equal for all callers whom the node treats alike.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LoginKey(Identity);
-
-/// A connection on which the node pushes. To drop it ends the subscription.
-pub struct Subscription(Exclusive);
 
 impl Gateway {
     /// Makes a token for a request, whose body may have a `name` and a `secret`. Returns the token
@@ -187,21 +184,5 @@ impl Caller {
     #[must_use]
     pub fn login_key(&self) -> LoginKey {
         LoginKey(self.pool.identity().standing())
-    }
-
-    /// Sends a command that subscribes to one channel.
-    ///
-    /// # Errors
-    /// The reply is an error, or there is none.
-    pub async fn subscribe(&self, command: Command) -> Result<Subscription, Problem> {
-        let mut connection = self.pool.exclusive()?;
-        self.noted(connection.subscribe(command).await).map(|()| Subscription(connection))
-    }
-}
-
-impl Subscription {
-    /// Waits for messages, and drops them. Returns `false` once the node has closed the connection.
-    pub async fn has_news(&mut self) -> bool {
-        !self.0.pushes().await.is_empty()
     }
 }

@@ -13,4 +13,4 @@ mod tokens;
 
 pub use caller::{Caller, Seating, Visit, peer};
 pub use gateway::Gateway;
-pub use logins::{LoginKey, Subscription};
+pub use logins::LoginKey;

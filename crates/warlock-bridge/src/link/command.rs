@@ -84,6 +84,12 @@ impl Command {
         self.arg(number.to_string())
     }
 
+    /// Whether the last word is `EXEC`, which ends a transaction also inside a call of a session.
+    fn is_exec(&self) -> bool {
+        const EXEC: &[u8] = b"$4\r\nEXEC\r\n";
+        self.encoded[self.encoded.len().saturating_sub(EXEC.len())..].eq_ignore_ascii_case(EXEC)
+    }
+
     /// Whether it consists of this one word.
     fn is(&self, encoded_name: &[u8]) -> bool {
         self.encoded.eq_ignore_ascii_case(encoded_name)
@@ -134,7 +140,7 @@ impl Request {
         let is_atomic = match commands {
             [] | [_] => true,
             [first, between @ .., _] => {
-                first.is(b"$5\r\nMULTI\r\n") && !between.iter().any(|it| it.is(b"$4\r\nEXEC\r\n"))
+                first.is(b"$5\r\nMULTI\r\n") && !between.iter().any(Command::is_exec)
             }
         };
         Self { bytes: bytes.into(), commands: commands.len(), is_atomic, access }

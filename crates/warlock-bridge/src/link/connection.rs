@@ -123,8 +123,18 @@ impl Job {
 }
 
 impl Receipt {
-    pub(super) async fn outcome(self) -> Outcome {
-        self.0.await.map_or(Err(Loss::NotExecuted), |(outcome, _)| outcome)
+    pub(super) async fn outcome(mut self) -> Outcome {
+        self.wait().await
+    }
+
+    /// Waits for the outcome, which can be taken once. Cancelling the wait loses nothing.
+    pub(super) async fn wait(&mut self) -> Outcome {
+        (&mut self.0).await.map_or(Err(Loss::NotExecuted), |(outcome, _)| outcome)
+    }
+
+    /// The outcome, if it has arrived.
+    pub(super) fn try_outcome(&mut self) -> Option<Outcome> {
+        self.0.try_recv().ok().map(|(outcome, _)| outcome)
     }
 }
 

@@ -8,6 +8,7 @@ mod lane;
 mod listener;
 mod pool;
 mod reply;
+mod subscription;
 #[cfg(test)]
 mod tests;
 mod trunk;
@@ -25,6 +26,7 @@ pub use listener::{Interest, News};
 pub use pool::{Exclusive, Pool};
 pub(crate) use pool::{Links, Sharing};
 pub use reply::Reply;
+pub use subscription::{Delivery, Subscription};
 pub use weak_map::WeakMap;
 
 /// The node that the gateway runs in.
@@ -56,6 +58,11 @@ pub trait Node: Send + Sync + 'static {
     /// Whether the scheduler may hold one of these encoded commands of a user back.
     fn may_pace(&self, _user: &str, _commands: &[u8]) -> bool {
         false
+    }
+
+    /// The feature version that is in force on the node.
+    fn feature_version(&self) -> u32 {
+        1
     }
 
     /// Whether slow commands of other clients are delaying requests.

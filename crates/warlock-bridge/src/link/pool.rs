@@ -16,12 +16,13 @@ use super::identity::{Identity, Peer, User};
 use super::lane::{LaneKind, LaneOwner, LaneSet};
 use super::listener::{Interest, Listener};
 use super::reply::Reply;
+use super::subscription::Subscription;
 use super::trunk::{Route, Trunks};
 use super::weak_map::WeakMap;
 use crate::budget::{Budget, Purpose};
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, HELD_AFTER, LINK_WAIT_MAX, PUSH_BYTES_MAX,
-    QUEUED_BYTES_MAX, REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, HELD_AFTER, LINK_WAIT_MAX, QUEUED_BYTES_MAX,
+    REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
 };
 use crate::places::{Place, Places};
 use crate::problem::Problem;
@@ -282,8 +283,21 @@ impl Pool {
         self: &Arc<Self>,
         commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
-        let _place = self.place_in(&self.links.waiting_places, "waits")?;
+        let _place = self.waiting_place()?;
         self.exclusive()?.send(Access::Write, commands).await
+    }
+
+    /// Sends a command after which the node pushes, on a connection of its own.
+    pub(crate) async fn subscribe(
+        self: &Arc<Self>,
+        command: Command,
+    ) -> Result<(Subscription, Reply), Problem> {
+        Subscription::open(self, self.exclusive_place()?, command).await
+    }
+
+    /// A place for one more request that waits, or for the stream of a session.
+    pub fn waiting_place(&self) -> Result<Place, Problem> {
+        self.place_in(&self.links.waiting_places, "waits")
     }
 
     async fn share(self: &Arc<Self>, request: Request) -> Result<Vec<Reply>, Problem> {
@@ -411,25 +425,6 @@ impl Exclusive {
         Ok(self.send(Access::Read, &commands).await?.swap_remove(0))
     }
 
-    /// Sends a command after which the node pushes, and keeps the pushes from its reply on.
-    pub async fn subscribe(&mut self, command: Command) -> Result<(), Problem> {
-        let mut connection = self.pool.connect().await?;
-        connection.listen(PUSH_BYTES_MAX);
-        let outcome = connection.exchange(Request::new(Access::Read, &[command])).await;
-        let replies = outcome.map_err(|loss| explain(loss, Access::Read))?;
-        replies.into_iter().try_for_each(|reply| reply.into_result().map(drop))?;
-        self.connection = Some(connection);
-        Ok(())
-    }
-
-    /// The next of those pushes; none once the node has closed the connection.
-    pub async fn pushes(&mut self) -> Vec<Reply> {
-        match &mut self.connection {
-            Some(connection) => connection.pushes().await,
-            None => Vec::new(),
-        }
-    }
-
     async fn exchange(&mut self, request: Request) -> Result<Vec<Reply>, Problem> {
         let mut attempts = 0;
         loop {
@@ -481,7 +476,7 @@ pub(super) fn conclude(
     Some(timed_out.map_or(Ok(replies), |problem| Err(problem.of_read())))
 }
 
-fn explain(loss: Loss, access: Access) -> Problem {
+pub(super) fn explain(loss: Loss, access: Access) -> Problem {
     let limits = || format!("{REPLY_BYTES_MAX} bytes or {REPLY_DEPTH_MAX} levels");
     match (loss, access) {
         (Loss::Refused(problem), _) => problem,

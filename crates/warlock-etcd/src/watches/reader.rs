@@ -112,10 +112,13 @@ impl Reader {
     async fn listen(&self, mut caller: Caller, bell: &Notify) -> Infallible {
         let mut refused = HashSet::new();
         loop {
-            if let Ok(mut subscription) = caller.subscribe(Command::new("ETCD.SUBSCRIBE")).await {
+            if let Ok((mut subscription, _)) =
+                caller.subscribe(Command::new("ETCD.SUBSCRIBE")).await
+            {
                 refused.clear();
                 bell.notify_one();
-                while subscription.has_news().await {
+                while subscription.next().await.is_ok() {
+                    subscription.arrived().for_each(drop);
                     bell.notify_one();
                 }
             }

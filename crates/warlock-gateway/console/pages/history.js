@@ -136,7 +136,8 @@ function holdTable(holds, hasNames) {
       h('span.name', null, hold.token),
       twoLines(badge(toneOf(hold), endOf(hold)), [
         hold.renewed && `last renewed at ${clock(new Date(hold.renewed))}`,
-        hold.by && ['by ', name(hold.by), ': ', plain(hold.reason ?? '')],
+        hold.by && ['by ', name(hold.by), ': '],
+        hold.reason && plain(hold.reason),
       ]),
     ].slice(hasNames ? 0 : 1),
   }));

@@ -18,7 +18,7 @@ const SILENCE_MS_MAX = 25_000;
 const TOO_FAST = `over ${RATE_MAX} changes a second: narrow the filter`;
 
 /** @type {Record<string, import('../lib/parts.js').Tone>} */
-const LOCK_TONES = { granted: 'good', forced: 'bad', expired: 'warn' };
+const LOCK_TONES = { granted: 'good', forced: 'bad', expired: 'warn', overdue: 'warn' };
 
 /**
  * The events of a stream, as they come.

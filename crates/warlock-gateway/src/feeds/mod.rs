@@ -1,10 +1,11 @@
-//! Feeds and live changes as server-sent events.
+//! Feeds, live changes and the streams of sessions as server-sent events.
 
 mod cursor;
 mod event;
 mod follower;
 mod position;
 mod reader;
+mod session;
 mod watch;
 
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use self::event::Bookmarks;
 use self::follower::{Follower, OPENING, Wishes};
 use self::position::Position;
 use self::reader::Readers;
+pub use self::session::{SessionEvent, SessionStream};
 use crate::limits::FEED_FILTER_NAMES_MAX;
 use crate::parameters::{Given, Kind, Parameter, TICKET};
 
@@ -116,7 +118,8 @@ async fn follow_feed(
 /// Whether a request for a stream may be that of an `EventSource`.
 pub(crate) fn is_of_event_source<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
-    (path.starts_with(PATH) || path == "/v1/watch")
+    let is_of_session = path.starts_with("/v1/sessions/") && path.ends_with("/stream");
+    (path.starts_with(PATH) || path == "/v1/watch" || is_of_session)
         && request.headers().get(ACCEPT).is_some_and(|it| it == "text/event-stream")
 }
 

@@ -3,6 +3,7 @@
 //! Nothing is stored, so a stream cannot be resumed. It ends where it would miss a change.
 
 use std::convert::Infallible;
+use std::iter;
 
 use axum::body::Body;
 use axum::extract::State;
@@ -14,7 +15,7 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::time::timeout;
 use warlock_bridge::auth::{Caller, Gateway};
-use warlock_bridge::link::{Command, Exclusive, Reply};
+use warlock_bridge::link::{Command, Delivery, Reply, Subscription};
 use warlock_bridge::problem::Problem;
 
 use super::event_stream;
@@ -72,8 +73,7 @@ pub(super) async fn watch(
     let given = Given::parse(WATCH, &parts.uri, &[])?;
     let caller = Caller::of_stream(&gateway, &mut parts, given.text(TICKET.name)).await?;
     let pattern = given.text("match").unwrap_or(b"*");
-    let mut link = caller.pool().exclusive()?;
-    caller.noted(link.subscribe(Command::new("WARLOCK").arg("WATCH").arg(pattern)).await)?;
+    let (link, _) = caller.subscribe(Command::new("WARLOCK").arg("WATCH").arg(pattern)).await?;
     let rest = stream::unfold(Some((link, caller)), |state| async {
         let (mut link, caller) = state?;
         Some(match next(&mut link, &caller).await {
@@ -86,16 +86,16 @@ pub(super) async fn watch(
 }
 
 /// The next text of the stream, or `None` at its end.
-async fn next(link: &mut Exclusive, caller: &Caller) -> Option<Bytes> {
-    let pushes = tokio::select! {
+async fn next(link: &mut Subscription, caller: &Caller) -> Option<Bytes> {
+    let delivery = tokio::select! {
         biased;
         _ = caller.dismissed() => return None,
-        pushes = timeout(FEED_KEEP_ALIVE, link.pushes()) => pushes,
+        delivery = timeout(FEED_KEEP_ALIVE, link.next()) => delivery,
     };
-    let Ok(pushes) = pushes else { return Some(Bytes::from_static(KEEP_ALIVE)) };
-    let text: String =
-        pushes.iter().map(|it| encode(it).unwrap_or_else(|| gap(TOO_LONG))).collect();
-    (!text.is_empty()).then(|| text.into())
+    let Ok(delivery) = delivery else { return Some(Bytes::from_static(KEEP_ALIVE)) };
+    let Ok(Delivery::Push(first)) = delivery else { return None };
+    let pushes = iter::once(first).chain(link.arrived());
+    Some(String::from_iter(pushes.map(|it| encode(&it).unwrap_or_else(|| gap(TOO_LONG)))).into())
 }
 
 fn encode(push: &Reply) -> Option<String> {

@@ -2,12 +2,12 @@
 //!
 //! 4xx says that the request was not executed (G2), so an error that may follow an effect gets 500.
 //! A call that has used its serial gets 200 with its error, because 200 moves the serial on.
+//! `SESSION.CALL` and `LOCK.COMMIT` need no such care: their errors are inside a `result`.
 
 pub(super) mod call;
 mod outcome;
 mod treatment;
 
-use std::mem::replace;
 use std::slice::from_ref;
 
 use axum::http::{HeaderMap, StatusCode, Uri};
@@ -46,6 +46,14 @@ struct Once {
     /// 1 for the session's first call. Add 1 after each 200.
     #[cfg_attr(test, param(rename = "Warlock-Serial", required = false, minimum = 1))]
     serial: u64,
+}
+
+/// The replies to one call.
+struct Answer {
+    /// The reply to the command, or to `EXEC`.
+    reply: Reply,
+    /// For a transaction, the replies to `MULTI` and to each command that it queues.
+    queued: Vec<Reply>,
 }
 
 /// One command, or a list that is executed as a transaction.
@@ -95,7 +103,9 @@ routes! {
 
 /// Run a command, a transaction or a pipeline
 ///
-/// Commands that change the state of a connection are refused.
+/// Commands that change the state of a connection are refused. A list whose last command is
+/// `SESSION.CALL id serial lowest after EXEC` is a transaction that is executed once. The reply to
+/// that command is the `result`.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/command", tag = "commands",
     params(Once), request_body = Commands,
     responses(
@@ -130,10 +140,10 @@ async fn run_call(
     call: &Call<'_>,
     once: Option<Once>,
 ) -> Result<Response, Problem> {
-    let reply = require_effect(caller, call, once, send_one(caller, call, once).await?).await?;
-    let (outcome, access) = (Outcome::of(call, &reply), access_of(caller, from_ref(call), once));
+    let answer = require_effect(caller, call, once, send_one(caller, call, once).await?).await?;
+    let (outcome, access) = (Outcome::of(call, &answer), access_of(caller, from_ref(call), once));
     let mut response = respond_at_length(caller, access, &outcome)?;
-    if outcome.has_failed() && once.is_none() {
+    if outcome.has_failed() && once.is_none() && !call.has_own_serial() {
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
     }
     Ok(response)
@@ -145,20 +155,22 @@ async fn run_pipeline(
     calls: &[Call<'_>],
     first: Option<Once>,
 ) -> Result<Response, Problem> {
-    let mut replies = send(caller, calls, first).await?;
+    let sent = send(caller, calls, first).await?;
+    let mut answers = Vec::with_capacity(sent.len());
     // A serial is used if a later one is, which saves the question.
     let mut is_used = false;
-    for (place, (call, reply)) in calls.iter().zip(&mut replies).enumerate().rev() {
-        let once = first.map(|it| it.after(place));
-        *reply = match replace(reply, Ok(Reply::Null)) {
-            Ok(Reply::Error(text)) if is_used && !is_refused(call, &text) => Ok(Reply::Error(text)),
-            Ok(reply) => require_effect(caller, call, once, reply).await,
+    for (index, (call, answer)) in calls.iter().zip(sent).enumerate().rev() {
+        let once = first.map(|it| it.after(index));
+        let answer = match answer {
+            Ok(it) if is_used && it.error().is_some_and(|text| !is_refused(call, text)) => Ok(it),
+            Ok(it) => require_effect(caller, call, once, it).await,
             problem => problem,
         };
-        is_used |= once.is_some() && reply.is_ok();
+        is_used |= once.is_some() && answer.is_ok();
+        answers.push(answer);
     }
-    let outcomes = calls.iter().zip(&replies).map(|(call, reply)| match reply {
-        Ok(reply) => Outcome::of(call, reply),
+    let outcomes = calls.iter().zip(answers.iter().rev()).map(|(call, answer)| match answer {
+        Ok(answer) => Outcome::of(call, answer),
         Err(problem) => Outcome::of_problem(problem),
     });
     let outcome = Outcome::of_pipeline(outcomes.collect());
@@ -170,14 +182,37 @@ async fn require_effect(
     caller: &Caller,
     call: &Call<'_>,
     once: Option<Once>,
-    reply: Reply,
-) -> Result<Reply, Problem> {
-    if let Reply::Error(text) = &reply
+    answer: Answer,
+) -> Result<Answer, Problem> {
+    if let Some(text) = answer.error()
         && !has_effect(caller, call, once, text).await?
     {
         return Err(problem_of(text));
     }
-    Ok(reply)
+    Ok(answer)
+}
+
+impl Answer {
+    /// Takes the replies to `call` from those of its request.
+    fn take(call: &Call<'_>, replies: &mut impl Iterator<Item = Reply>) -> Result<Self, Problem> {
+        let ahead = if let Call::One(_) = call { 0 } else { 1 + call.commands().len() };
+        let queued = Vec::from_iter(replies.take(ahead));
+        let reply = replies.next().ok_or_else(|| Problem::unexpected("the command"))?;
+        // The node aborts a transaction if it has refused a command, or `MULTI` itself. In a call
+        // of a session, only the last reply tells the outcome: an earlier attempt may have decided.
+        for (index, queued) in queued.iter().enumerate().filter(|_| !call.has_own_serial()) {
+            let Reply::Error(text) = queued else { continue };
+            return Err(match index.checked_sub(1) {
+                Some(index) => Problem::from_reply(text).with_member("index", index),
+                None => Problem::from_reply(text),
+            });
+        }
+        Ok(Self { reply, queued })
+    }
+
+    fn error(&self) -> Option<&str> {
+        if let Reply::Error(text) = &self.reply { Some(text) } else { None }
+    }
 }
 
 impl Once {
@@ -211,16 +246,21 @@ impl Once {
     }
 }
 
-async fn send_one(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Reply, Problem> {
+async fn send_one(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Answer, Problem> {
     send(caller, from_ref(call), once).await?.swap_remove(0)
 }
 
-/// For each call, the reply to its command or to `EXEC`.
+/// Sends the calls, and returns an answer for each.
 async fn send(
     caller: &Caller,
     calls: &[Call<'_>],
     first: Option<Once>,
-) -> Result<Vec<Result<Reply, Problem>>, Problem> {
+) -> Result<Vec<Result<Answer, Problem>>, Problem> {
+    if first.is_some() && calls.iter().any(Call::has_own_serial) {
+        let detail = "SESSION.CALL and LOCK.COMMIT have serials of their own: send them without \
+                      Warlock-Session, Warlock-Serial and SESSION.ONCE";
+        return Err(invalid(detail));
+    }
     let (treatment, access) = (admit(calls)?, access_of(caller, calls, first));
     let plain = |words: &Words<'_>| Command::new(&words[0]).args(&words[1..]);
     let mut commands = Vec::with_capacity(calls.len());
@@ -238,6 +278,10 @@ async fn send(
                 commands.extend(list.iter().map(plain));
                 commands.push(last(&vec![b"EXEC".as_slice().into()]));
             }
+            Call::ListInSession(list, exec) => {
+                commands.push(Command::new("MULTI"));
+                commands.extend(list.iter().chain([exec]).map(plain));
+            }
         }
     }
     let mut replies = match treatment {
@@ -247,24 +291,13 @@ async fn send(
         Treatment::Waiting | Treatment::Refused => caller.wait(commands).await?,
     }
     .into_iter();
-    let reply_to = |call: &Call<'_>| {
-        let ahead = if let Call::List(list) = call { 1 + list.len() } else { 0 };
-        let (queued, reply) = (Vec::from_iter(replies.by_ref().take(ahead)), replies.next());
-        // The node aborts a transaction if it has refused a command, or `MULTI` itself.
-        for (place, queued) in queued.into_iter().enumerate() {
-            queued.into_result().map_err(|problem| match place.checked_sub(1) {
-                Some(index) => problem.with_member("index", index),
-                None => problem,
-            })?;
-        }
-        reply.ok_or_else(|| Problem::unexpected("the command"))
-    };
-    Ok(calls.iter().map(reply_to).collect())
+    Ok(calls.iter().map(|call| Answer::take(call, &mut replies)).collect())
 }
 
 fn access_of(caller: &Caller, calls: &[Call<'_>], once: Option<Once>) -> Access {
     let only_reads = |words: &Words<'_>| caller.only_reads(&unguarded(words)[0]);
-    let is_read = once.is_none() && calls.iter().flat_map(Call::commands).all(only_reads);
+    let has_serial = once.is_some() || calls.iter().any(Call::has_own_serial);
+    let is_read = !has_serial && calls.iter().flat_map(Call::commands).all(only_reads);
     if is_read { Access::Read } else { Access::Write }
 }
 
@@ -274,7 +307,11 @@ fn admit(calls: &[Call<'_>]) -> Result<Treatment, Problem> {
     match treated.max_by_key(|(treatment, _)| *treatment) {
         Some((Treatment::Refused, words)) => {
             let name = &innermost(words)[0];
-            let advice = if name.eq_ignore_ascii_case(b"select") { "; pass ?db=" } else { "" };
+            let advice = match &name.to_ascii_lowercase()[..] {
+                b"select" => "; pass ?db=",
+                b"session.watch" => "; use GET /v1/sessions/{id}/stream",
+                _ => "",
+            };
             let detail = format!(
                 "{} would change or take over a connection, and a request has none of its \
                  own{advice}",
@@ -293,7 +330,7 @@ async fn has_effect(
     once: Option<Once>,
     error: &str,
 ) -> Result<bool, Problem> {
-    if is_refused(call, error) {
+    if call.has_own_serial() || is_refused(call, error) {
         return Ok(false);
     }
     if let Some(once) = once {
@@ -314,7 +351,7 @@ fn is_refused(call: &Call<'_>, error: &str) -> bool {
 fn script_of<'c, 'a>(call: &'c Call<'a>) -> Option<&'c Words<'a>> {
     match call {
         Call::One(words) => Some(words).filter(|it| is_among(&innermost(it)[0], SCRIPTS)),
-        Call::List(_) => None,
+        Call::List(_) | Call::ListInSession(..) => None,
     }
 }
 
@@ -332,8 +369,8 @@ async fn is_used(
     once: Once,
     error: &str,
 ) -> Result<bool, Problem> {
-    let reply = send_one(caller, call, Some(Once { serial: 0, ..once })).await;
-    let text = if let Ok(Reply::Error(text)) = &reply { text.as_str() } else { "" };
+    let answer = send_one(caller, call, Some(Once { serial: 0, ..once })).await;
+    let text = answer.as_ref().ok().and_then(Answer::error).unwrap_or_default();
     match expected_serial(text) {
         Some(next) => Ok(next > once.serial),
         None if text == error => Ok(false),
@@ -347,7 +384,9 @@ fn problem_of(error: &str) -> Problem {
     let problem = Problem::from_reply(reason_for_abort(error)).of_script();
     match expected_serial(error) {
         Some(next) => problem.with_member("expected", next),
-        None if is_final_unknown(error) => problem.with_member("final", true),
+        None if is_final_unknown(error) || problem.is(ErrorCode::NoReply) => {
+            problem.with_member("final", true)
+        }
         None => problem,
     }
 }

@@ -56,7 +56,8 @@ struct Hold {
     granted: Option<String>,
     waited_ms: Option<i64>,
     held_ms: Option<i64>,
-    /// `released`, `expired`, `session-expired`, `session-closed` or `forced`. Null while it lasts.
+    /// `released`, `expired`, `overdue`, `session-expired`, `session-closed` or `forced`. Null
+    /// while the hold lasts.
     ended: Option<String>,
     /// The date of that.
     ended_at: Option<String>,
@@ -66,7 +67,7 @@ struct Hold {
     /// The user who has forced it.
     #[serde(skip_serializing_if = "Option::is_none")]
     by: Option<String>,
-    /// Why it was forced.
+    /// The reason that was given for forcing or releasing the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
 }

@@ -20,6 +20,9 @@ use crate::text::{Text, name_in};
 
 const ID: Kind = Kind::Number(ID_MAX);
 
+const HOLD_RULE: &str = "hold needs a session, and excludes ttl and wait; to wait, send \
+                         LOCK.ACQUIRE with QUEUE to /v1/command and follow the session's stream";
+
 const ACQUIRE: &[Parameter] = &[
     Parameter {
         name: "ttl",
@@ -36,6 +39,12 @@ const ACQUIRE: &[Parameter] = &[
         name: "wait",
         kind: Kind::Time(Duration::ZERO, LOCK_WAIT_MAX),
         help: "Wait in the queue for up to this long. The default is 0, not to wait.",
+    },
+    Parameter {
+        name: "hold",
+        kind: TTL,
+        help: "The longest hold. The lock is freed a tenth of the session's TTL after this time, \
+               even if the session is renewed. Needs `session`, and excludes `ttl` and `wait`.",
     },
     Parameter { name: "shared", kind: Kind::Flag, help: "Take a read lock." },
     Parameter {
@@ -85,6 +94,9 @@ struct Grant {
     /// For how many milliseconds it was granted. Null if only the session limits it.
     #[cfg_attr(test, schema(required))]
     ttl_ms: Option<u64>,
+    /// With `hold`: the log time of the grant in milliseconds, from which the longest hold counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time: Option<i64>,
 }
 
 /// Who holds a lock, and who waits.
@@ -148,9 +160,13 @@ async fn acquire_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
     let session = given.number("session");
     let ttl_ms = given.number("ttl").or(session.is_none().then_some(LEASE_TTL_MS));
     let wait_ms = wait_ms(&given);
-    let permits = given.number("permits");
+    let (permits, hold_ms) = (given.number("permits"), given.number("hold"));
+    if hold_ms.is_some() && (ttl_ms.is_some() || wait_ms.is_some()) {
+        return Err(invalid(HOLD_RULE));
+    }
     let mut command = Command::new("LOCK.ACQUIRE").arg(&name).arg(&owner);
-    for (option, number) in [("PX", ttl_ms), ("SESSION", session), ("PERMITS", permits)] {
+    let options = [("PX", ttl_ms), ("SESSION", session), ("PERMITS", permits), ("HOLD", hold_ms)];
+    for (option, number) in options {
         command = number.into_iter().fold(command, |it, number| it.arg(option).number(number));
     }
     let command = command.args(given.flag("shared").then_some("SHARED"));
@@ -164,13 +180,23 @@ async fn acquire_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
         (result, _) => result,
     };
     let owner = String::from_utf8_lossy(&owner).into_owned();
-    match result.map(|reply| reply.as_integer()) {
-        Ok(Some(token)) => Ok(respond(StatusCode::OK, &Grant { token, owner, ttl_ms })),
+    match result.map(|reply| token_and_time(&reply)) {
+        Ok(Some((token, time))) => {
+            Ok(respond(StatusCode::OK, &Grant { token, owner, ttl_ms, time }))
+        }
         Ok(None) => Err(not_granted(&caller, &name).await),
         Err(problem) if problem.status().is_server_error() => {
             Err(problem.with_member("owner", owner))
         }
         Err(problem) => Err(problem),
+    }
+}
+
+/// Reads a grant. Only the grant of a request with `HOLD` has a time.
+fn token_and_time(reply: &Reply) -> Option<(i64, Option<i64>)> {
+    match reply.as_array() {
+        Some([token, time]) => Some((token.as_integer()?, time.as_integer())),
+        _ => Some((reply.as_integer()?, None)),
     }
 }
 

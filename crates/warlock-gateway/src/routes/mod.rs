@@ -26,6 +26,7 @@ pub use description::Application;
 pub(crate) use description::with_description;
 pub(crate) use headers::refuse_unheeded_headers;
 pub(crate) use renewals::may_renew;
+pub use sessions::session_in;
 
 /// All routes of this module but the description.
 pub fn router() -> Router<Gateway> {

@@ -26,6 +26,8 @@ struct Nodes<'a> {
     gateways: Vec<String>,
     /// How the keys of the app begin, if the request is one of an app. Otherwise it is empty.
     prefix: &'a str,
+    /// The feature version that is in force on this node. The stream of a session needs 7.
+    feature_version: u32,
 }
 
 routes! {
@@ -58,5 +60,6 @@ async fn list_nodes(
     };
     let gateways = addresses.iter().map(url).collect();
     let prefix = peer.app.as_ref().map_or("", |app| &app.prefix);
-    Ok(respond(StatusCode::OK, &Nodes { gateways, prefix }))
+    let feature_version = gateway.node().feature_version();
+    Ok(respond(StatusCode::OK, &Nodes { gateways, prefix, feature_version }))
 }

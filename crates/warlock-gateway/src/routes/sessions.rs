@@ -15,7 +15,7 @@ use super::locks::Claim;
 use super::{invalid, respond};
 use crate::limits::LEASE_TTL_MS;
 use crate::parameters::{Given, ID_MAX, Kind, Parameter, number};
-use crate::text::{Text, name_in, shown};
+use crate::text::{Text, from_url, shown};
 
 const OPEN: &[Parameter] = &[
     Parameter {
@@ -134,6 +134,14 @@ impl Session {
 /// The session in the path of a request that takes no parameters.
 fn named(uri: &Uri, body: &[u8]) -> Result<u64, Problem> {
     Given::parse(&[], uri, body)?;
-    let id = name_in(uri)?;
+    session_in(uri)
+}
+
+/// The session in a path such as `/v1/sessions/7` or `/v1/sessions/7/stream`.
+///
+/// # Errors
+/// The segment of the path is not the ID of a session.
+pub fn session_in(uri: &Uri) -> Result<u64, Problem> {
+    let id = from_url(uri.path().split('/').nth(3).unwrap_or_default().as_bytes())?;
     number(&id, ID_MAX).map_err(|fault| invalid(format!("the session {} {fault}", shown(&id))))
 }

@@ -455,7 +455,8 @@ impl Shared {
 
     /// The feature version that clients may use. The first batch of a new cluster puts the newest
     /// one into force.
-    pub(crate) fn served_version(&self) -> u32 {
+    #[must_use]
+    pub fn served_version(&self) -> u32 {
         let is_new = self.store.next_slot() == Slot::FIRST.position();
         if is_new { FEATURE_VERSION } else { self.store.feature_version() }
     }

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
+use super::treatment::{SESSION_CALL_LENGTH, is_among};
 use crate::json;
 use crate::limits::COMMAND_WORDS_MAX;
 use crate::text;
@@ -24,6 +25,8 @@ pub(crate) enum Call<'a> {
     One(Words<'a>),
     /// A transaction.
     List(Vec<Words<'a>>),
+    /// A transaction, and the `SESSION.CALL ... EXEC` that the client has ended it with.
+    ListInSession(Vec<Words<'a>>, Words<'a>),
 }
 
 /// The calls of a request.
@@ -94,13 +97,27 @@ impl<'a> Call<'a> {
 
     fn of_list(list: &[&'a RawValue], count: &mut usize) -> Result<Self, Problem> {
         let commands = list.iter().map(|it| counted_words(&elements(it)?, count));
-        commands.collect::<Result<_, _>>().map(Self::List)
+        let mut commands = commands.collect::<Result<Vec<_>, _>>()?;
+        Ok(match commands.pop_if(|it| is_exec_in_session(it)) {
+            Some(exec) => Self::ListInSession(commands, exec),
+            None => Self::List(commands),
+        })
+    }
+
+    /// Whether the call is a `SESSION.CALL` or a `LOCK.COMMIT`. The reply to such a call is an
+    /// array if the call is decided, and an error if it is not.
+    pub(crate) fn has_own_serial(&self) -> bool {
+        match self {
+            Self::One(words) => is_among(&words[0], "session.call lock.commit"),
+            Self::List(_) => false,
+            Self::ListInSession(..) => true,
+        }
     }
 
     pub(crate) fn commands(&self) -> &[Words<'a>] {
         match self {
             Self::One(words) => std::slice::from_ref(words),
-            Self::List(commands) => commands,
+            Self::List(commands) | Self::ListInSession(commands, _) => commands,
         }
     }
 }
@@ -127,6 +144,11 @@ impl<'de: 'a, 'a> Visitor<'de> for Elements<'a> {
         }
         Ok(self)
     }
+}
+
+fn is_exec_in_session(words: &Words<'_>) -> bool {
+    matches!(words.get(SESSION_CALL_LENGTH..), Some([last]) if is_among(last, "exec"))
+        && is_among(&words[0], "session.call")
 }
 
 fn is_array(value: &RawValue) -> bool {

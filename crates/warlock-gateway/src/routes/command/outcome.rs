@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 use warlock_bridge::link::Reply;
 use warlock_bridge::problem::Problem;
 
+use super::Answer;
 use super::call::Call;
 use crate::text::Text;
 
@@ -27,7 +28,8 @@ pub(super) struct Outcome<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<Vec<Value>>))]
     results: Option<Vec<Json<'a>>>,
-    /// The error of the command, or the first error of a list.
+    /// The error of the command, or the first error of a list. Beside the `result` of a list that
+    /// ends with `SESSION.CALL`, the first command that was refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Failure>,
     /// For each call of a pipeline, an object with the members above, or with `problem`.
@@ -56,9 +58,15 @@ struct Failure {
 struct Json<'a>(&'a Reply);
 
 impl<'a> Outcome<'a> {
-    pub(super) fn of(call: &Call<'_>, reply: &'a Reply) -> Self {
+    pub(super) fn of(call: &Call<'_>, Answer { reply, queued }: &'a Answer) -> Self {
         match (call, reply.as_array()) {
             (Call::List(_), Some(replies)) => Self::of_list(replies),
+            (Call::ListInSession(..), Some(_)) => {
+                // The first reply is that to `MULTI`, which has no index.
+                let mut queued = queued.iter().enumerate();
+                let error = queued.find_map(|(index, it)| Failure::of(it, index.checked_sub(1)));
+                Self { result: Some(Json(reply)), error, ..Self::default() }
+            }
             _ => Self::of_one(reply),
         }
     }

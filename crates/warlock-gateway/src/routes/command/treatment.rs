@@ -7,7 +7,7 @@
 /// closes the connection.
 const REFUSED: &str = "asking auth discard exec hello host: monitor multi post psubscribe psync \
     punsubscribe quit readonly readwrite replconf reset select ssubscribe subscribe sunsubscribe \
-    sync unsubscribe unwatch watch etcd.subscribe";
+    sync unsubscribe unwatch watch etcd.subscribe session.watch";
 
 /// The subcommands of `CLIENT` that set nothing on their own connection.
 const OF_CLIENT: &str = "help kill list pause unblock unpause";
@@ -22,9 +22,11 @@ const ALONE: &str = "acl bgrewriteaof bgsave client cluster command config debug
     randomkey role save sentinel session.close session.list shutdown slowlog warlock";
 const ALONE_WITH_COUNT: &str = "hscan scan sscan zscan";
 
-/// They run the command that follows their two arguments.
-const WRAPPERS: &str = "lock.guard session.once";
-const WRAPPER_LENGTH: usize = 3;
+/// The commands that run another one, each with its number of words in front of that command.
+const WRAPPERS: [(&str, usize); 3] =
+    [("lock.guard", GUARD_LENGTH), ("session.once", 3), ("session.call", SESSION_CALL_LENGTH)];
+const GUARD_LENGTH: usize = 3;
+pub(super) const SESSION_CALL_LENGTH: usize = 5;
 
 /// How the gateway sends a command of `POST /v1/command`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,16 +63,18 @@ impl Treatment {
 
 /// The command without its wrappers.
 pub(super) fn innermost<W: AsRef<[u8]>>(mut words: &[W]) -> &[W] {
-    while words.len() > WRAPPER_LENGTH && is_among(&words[0], WRAPPERS) {
-        words = &words[WRAPPER_LENGTH..];
+    while let Some((_, length)) =
+        WRAPPERS.iter().find(|(name, length)| words.len() > *length && is_among(&words[0], name))
+    {
+        words = &words[*length..];
     }
     words
 }
 
 /// The command inside a `LOCK.GUARD`, or else the command itself.
 pub(super) fn unguarded<W: AsRef<[u8]>>(words: &[W]) -> &[W] {
-    let is_guard = words.len() > WRAPPER_LENGTH && is_among(&words[0], "lock.guard");
-    if is_guard { &words[WRAPPER_LENGTH..] } else { words }
+    let is_guard = words.len() > GUARD_LENGTH && is_among(&words[0], "lock.guard");
+    if is_guard { &words[GUARD_LENGTH..] } else { words }
 }
 
 /// Whether `word` is one of the names in a list, in any case.
@@ -96,6 +100,10 @@ mod tests {
             ("CLIENT REPLY OFF", Treatment::Refused),
             ("CLIENT NEWER", Treatment::Refused),
             ("WARLOCK watch *", Treatment::Refused),
+            ("SESSION.WATCH 1", Treatment::Refused),
+            ("SESSION.CALL 1 2 1 0 SET select multi", Treatment::Shared),
+            ("SESSION.CALL 1 2 1 0 EXEC", Treatment::Refused),
+            ("SESSION.CALL 1 2 1 0 LOCK.GUARD a 1 SELECT 1", Treatment::Refused),
             ("SESSION.ONCE 1 1 EXEC", Treatment::Refused),
             ("SESSION.ONCE 1 1 lock.guard a 1 SUBSCRIBE c", Treatment::Refused),
         ] {
