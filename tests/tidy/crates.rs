@@ -64,7 +64,8 @@ const CORE_LIBRARIES: &[(&str, &str)] = &[
     ),
     ("warlock-paxos", "bytes thiserror wincode"),
     ("warlock-rdb", "crc thiserror"),
-    ("warlock-resp", "itoa thiserror"),
+    // Only the reply parser of clients calls `redis-protocol`, for values of one line.
+    ("warlock-resp", "itoa redis-protocol thiserror"),
     ("warlock-room", "bytes thiserror wincode"),
     (
         "warlock-store",

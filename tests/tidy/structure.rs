@@ -10,11 +10,12 @@ use super::{Findings, SourceFile, files};
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster machine output cli manual"),
     ("apps", "routes registry local rooms yjs objects sockets process limits description"),
-    ("bridge", "listener auth link problem places budget limits fuzzing"),
+    ("bridge", "listener auth link problem places budget limits"),
     ("etcd", "server services watches commands seats host status limits"),
     (
         "gateway",
-        "server console routes logins feeds parameters text json limits declare description",
+        "server console routes logins feeds parameters text json limits declare description \
+         fuzzing",
     ),
     (
         "node",

@@ -15,7 +15,7 @@
 #[path = "../../warlock-gateway/src/routes/description/generator.rs"]
 mod description;
 #[cfg(test)]
-#[path = "../../warlock-bridge/src/fuzzing.rs"]
+#[path = "../../warlock-gateway/src/fuzzing.rs"]
 mod fuzzing;
 mod limits;
 pub mod local;

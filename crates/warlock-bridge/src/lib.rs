@@ -17,8 +17,6 @@
 
 pub mod auth;
 pub mod budget;
-#[cfg(test)]
-mod fuzzing;
 pub mod limits;
 pub mod link;
 pub mod listener;

@@ -1,8 +1,6 @@
-//! The command builder.
+//! The public face of the command builder in `warlock-resp`.
 
 use std::fmt;
-
-use warlock_resp::encode_request;
 
 /// Only for the deprecated [`Command::is_read`]. The client itself asks the cluster.
 const READS: &str = "\
@@ -19,38 +17,31 @@ const READS: &str = "\
 
 /// One command: a name and arguments of any bytes.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Command {
-    /// All arguments, one behind the other.
-    bytes: Vec<u8>,
-    /// Where each argument ends in `bytes`; the first is the name.
-    ends: Vec<usize>,
-}
+pub struct Command(warlock_resp::Command);
 
 impl Command {
     /// A command without arguments yet.
     #[must_use]
     pub fn new(name: impl AsRef<[u8]>) -> Self {
-        Self { bytes: Vec::new(), ends: Vec::new() }.arg(name)
+        Self(warlock_resp::Command::new(name))
     }
 
     /// Adds an argument.
     #[must_use]
-    pub fn arg(mut self, argument: impl AsRef<[u8]>) -> Self {
-        self.bytes.extend_from_slice(argument.as_ref());
-        self.ends.push(self.bytes.len());
-        self
+    pub fn arg(self, argument: impl AsRef<[u8]>) -> Self {
+        Self(self.0.arg(argument))
     }
 
     /// Adds arguments in their order.
     #[must_use]
     pub fn args<A: AsRef<[u8]>>(self, arguments: impl IntoIterator<Item = A>) -> Self {
-        arguments.into_iter().fold(self, Self::arg)
+        Self(self.0.args(arguments))
     }
 
     /// The name, as given.
     #[must_use]
     pub fn name(&self) -> &[u8] {
-        self.argument(0)
+        self.0.name()
     }
 
     /// Whether it was a command on data that changes nothing in Warlock 0.6.0.
@@ -62,47 +53,33 @@ impl Command {
 
     /// Whether the name and the arguments after it start with `words`, in any case.
     pub(crate) fn starts_with(&self, words: &[&str]) -> bool {
-        words.len() <= self.ends.len()
-            && (0..)
-                .zip(words)
-                .all(|(index, word)| self.argument(index).eq_ignore_ascii_case(word.as_bytes()))
+        let mut own = self.words();
+        words
+            .iter()
+            .all(|word| own.next().is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes())))
     }
 
     /// The name and the arguments.
     pub(crate) fn words(&self) -> impl Iterator<Item = &[u8]> {
-        (0..self.ends.len()).map(|index| self.argument(index))
+        self.0.words()
     }
 
     /// Appends the command as it goes over the wire.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        encode_request((0..self.ends.len()).map(|index| self.argument(index)), out);
-    }
-
-    fn argument(&self, index: usize) -> &[u8] {
-        let start = index.checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.bytes[start..self.ends[index]]
+        self.0.encode(out);
     }
 }
 
 /// Arguments can be secrets: only their number is shown.
 impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({} arguments)", self.name().escape_ascii(), self.ends.len() - 1)
+        self.0.fmt(f)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::Command;
-
-    #[test]
-    fn arguments_keep_their_bytes_and_their_limits() {
-        let command = Command::new("set").arg(b"a\r\n\0").args(["", "c"]);
-        let mut out = Vec::new();
-        command.encode(&mut out);
-        assert_eq!(out, b"*4\r\n$3\r\nset\r\n$4\r\na\r\n\0\r\n$0\r\n\r\n$1\r\nc\r\n");
-        assert_eq!(command.name(), b"set");
-    }
 
     #[test]
     fn words_match_in_any_case_and_only_whole() {

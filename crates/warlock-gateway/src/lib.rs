@@ -12,7 +12,6 @@ mod console;
 mod description;
 pub mod feeds;
 #[cfg(test)]
-#[path = "../../warlock-bridge/src/fuzzing.rs"]
 mod fuzzing;
 pub mod json;
 pub mod limits;
@@ -25,7 +24,7 @@ pub mod text;
 pub use warlock_bridge::auth::{Caller, Gateway};
 pub use warlock_bridge::budget::Budget;
 pub use warlock_bridge::link::{
-    Access, App, AppPort, CertificateNames, Command, Node, Peer, Reply, Script,
+    Access, App, AppPort, CertificateNames, Command, IntoResult, Node, Peer, Reply, Script,
 };
 pub use warlock_bridge::problem::Problem;
 pub use warlock_errors::{ErrorCode, HttpError};

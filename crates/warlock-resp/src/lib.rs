@@ -1,7 +1,7 @@
 //! The Redis protocol, RESP2 and RESP3, as seen from both ends of a connection.
 //!
 //! A server reads requests with [`RequestParser`] and writes replies with [`ReplyWriter`]; a
-//! client writes requests with [`encode_request`] and reads replies with [`ReplyParser`]. The
+//! client builds requests with [`Command`] and reads replies with [`ReplyParser`]. The
 //! crate owns no socket and no buffer: callers pass the bytes that arrived so far, and every
 //! parser remembers where it stopped, so partial input costs no second look.
 //!
@@ -14,6 +14,7 @@ extern crate alloc;
 #[macro_use]
 pub mod mutants;
 
+mod command;
 pub mod decimal;
 mod decode;
 mod encode;
@@ -30,7 +31,8 @@ pub mod text;
 pub mod units;
 mod value;
 
-pub use decode::ReplyParser;
+pub use command::Command;
+pub use decode::{Consumed, ReplyParser};
 pub use encode::encode_request;
 pub use error::ProtocolError;
 pub use frames::{Body, Frames};

@@ -8,7 +8,7 @@ use std::convert::Infallible;
 
 use axum::http::StatusCode;
 use bytes::Bytes;
-use warlock_bridge::link::{Access, Command, Interest, Reply};
+use warlock_bridge::link::{Access, Command, Interest, IntoResult as _, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, expected_serial};
 

@@ -11,7 +11,9 @@
 use std::sync::LazyLock;
 
 use axum::http::StatusCode;
-use warlock_gateway::{Access, Caller, Command, ErrorCode, Problem, Reply, Script};
+use warlock_gateway::{
+    Access, Caller, Command, ErrorCode, IntoResult as _, Problem, Reply, Script,
+};
 
 use super::answer::{Answer, Refusal};
 use super::limits::{RECORD_BYTES, REPLY_BYTES, REPLY_RECORDS, RETENTION_MS, USER_HYPERTIES};

@@ -1,7 +1,7 @@
 //! Reads a stream page by page, from a position on.
 
 use bytes::Bytes;
-use warlock_bridge::link::{Command, Interest, Reply};
+use warlock_bridge::link::{Command, Interest, IntoResult as _, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 

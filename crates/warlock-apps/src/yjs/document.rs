@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use warlock_bridge::auth::Caller;
 use warlock_bridge::budget::{Purpose, Reservation};
-use warlock_bridge::link::{Access, Command, Interest, Reply};
+use warlock_bridge::link::{Access, Command, Interest, IntoResult as _, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};
 use warlock_resp::text::decode;
@@ -197,7 +197,7 @@ impl Document {
         let commands = updates.iter().map(add).collect();
         for reply in self.source.caller.pipeline(Access::Write, commands).await? {
             match reply.into_result() {
-                Ok(Reply::Bulk(id)) => self.own.push_back(id),
+                Ok(Reply::Bulk(id)) => self.own.push_back(id.into()),
                 Ok(_) => return Err(deleted()),
                 Err(it) if it.is(ErrorCode::NoPerm) => {
                     return Ok(Some(Refusal::Denied(it.detail().to_owned())));

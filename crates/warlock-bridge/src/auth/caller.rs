@@ -16,7 +16,8 @@ use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
 use crate::limits::{LOGIN_WAIT_MAX, LOGIN_WAITS_MAX};
 use crate::link::{
-    Access, Command, Identity, Login, Peer, Pool, Reply, Script, Subscription, User,
+    Access, Command, Identity, IntoResult as _, Login, Peer, Pool, Reply, Script, Subscription,
+    User,
 };
 use crate::places::Place;
 use crate::problem::Problem;

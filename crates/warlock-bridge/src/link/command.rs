@@ -1,20 +1,12 @@
 //! Commands and scripts on their way to the node.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
-use warlock_resp::decimal;
+use warlock_resp::Command;
 
 use crate::budget::Purpose;
-
-/// A command with its arguments, encoded as they are added.
-#[derive(Clone)]
-pub struct Command {
-    words: u64,
-    encoded: Vec<u8>,
-}
 
 /// What commands may do, which decides what a lost connection means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,48 +46,6 @@ impl Access {
     }
 }
 
-impl Command {
-    /// A command without arguments.
-    pub fn new(name: impl AsRef<[u8]>) -> Self {
-        Self { words: 0, encoded: Vec::with_capacity(128) }.arg(name)
-    }
-
-    /// Adds an argument.
-    #[must_use]
-    pub fn arg(mut self, word: impl AsRef<[u8]>) -> Self {
-        let word = word.as_ref();
-        self.encoded.reserve(word.len() + 32);
-        header(b'$', word.len() as u64, &mut self.encoded);
-        self.encoded.extend_from_slice(word);
-        self.encoded.extend_from_slice(b"\r\n");
-        self.words += 1;
-        self
-    }
-
-    /// Adds several arguments.
-    #[must_use]
-    pub fn args(self, words: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
-        words.into_iter().fold(self, Self::arg)
-    }
-
-    /// Adds a number in decimal.
-    #[must_use]
-    pub fn number(self, number: impl fmt::Display) -> Self {
-        self.arg(number.to_string())
-    }
-
-    /// Whether the last word is `EXEC`, which ends a transaction also inside a call of a session.
-    fn is_exec(&self) -> bool {
-        const EXEC: &[u8] = b"$4\r\nEXEC\r\n";
-        self.encoded[self.encoded.len().saturating_sub(EXEC.len())..].eq_ignore_ascii_case(EXEC)
-    }
-
-    /// Whether it consists of this one word.
-    fn is(&self, encoded_name: &[u8]) -> bool {
-        self.encoded.eq_ignore_ascii_case(encoded_name)
-    }
-}
-
 impl Script {
     /// A script that may write.
     pub fn new(source: impl Into<Cow<'static, str>>) -> Self {
@@ -128,34 +78,33 @@ impl Script {
 impl Request {
     /// About the bytes of a request with these commands.
     pub(super) fn length(commands: &[Command]) -> usize {
-        commands.iter().map(|it| it.encoded.len() + 12).sum()
+        commands.iter().map(Command::encoded_length_max).sum()
     }
 
     pub(super) fn new(access: Access, commands: &[Command]) -> Self {
         let mut bytes = Vec::with_capacity(Self::length(commands));
         for command in commands {
-            header(b'*', command.words, &mut bytes);
-            bytes.extend_from_slice(&command.encoded);
+            command.encode(&mut bytes);
         }
         let is_atomic = match commands {
             [] | [_] => true,
             [first, between @ .., _] => {
-                first.is(b"$5\r\nMULTI\r\n") && !between.iter().any(Command::is_exec)
+                first.words().len() == 1
+                    && is(first.name(), "multi")
+                    && !between.iter().any(is_exec)
             }
         };
         Self { bytes: bytes.into(), commands: commands.len(), is_atomic, access }
     }
 }
 
-/// Arguments may be secrets.
-impl fmt::Debug for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Command of {} words", self.words)
-    }
+/// Whether `word` is this name, in any case.
+fn is(word: &[u8], name: &str) -> bool {
+    word.eq_ignore_ascii_case(name.as_bytes())
 }
 
-fn header(kind: u8, length: u64, out: &mut Vec<u8>) {
-    out.push(kind);
-    decimal::append_unsigned(length, out);
-    out.extend_from_slice(b"\r\n");
+/// Whether a command ends a transaction, by itself or inside a call of a session.
+fn is_exec(command: &Command) -> bool {
+    ["exec", "session.once", "session.call"].iter().any(|name| is(command.name(), name))
+        && command.words().last().is_some_and(|last| is(last, "exec"))
 }

@@ -3,21 +3,34 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
+use warlock_resp::{Consumed, ReplyLimits, ReplyParser};
 
 use super::command::Request;
-use super::decoder::{Decoder, Malformed, Message, READ_LENGTH};
 use super::reply::Reply;
 use crate::budget::{Budget, Reservation, Shortage};
-use crate::limits::PUSH_BYTES_MAX;
+use crate::limits::{PUSH_BYTES_MAX, REPLY_DEPTH_MAX};
 use crate::problem::Problem;
 
 /// The push with which the node says that it has executed nothing but what it has answered.
 const FAREWELL: &str = "farewell";
+
+/// Free bytes of the input buffer before a read: at least, and at most within a long string.
+const READ_BYTES_MIN: usize = 4096;
+const READ_BYTES_MAX: usize = 256 * 1024;
+
+/// The budget limits the length of replies, so the parser limits only their depth.
+const REPLY_LIMITS: ReplyLimits = ReplyLimits {
+    line_length: usize::MAX,
+    bulk_length: usize::MAX,
+    values: usize::MAX,
+    depth: REPLY_DEPTH_MAX,
+    reply_length: usize::MAX,
+};
 
 /// Requests go out in the order of [`push`](Self::push). Each keeps its place until all its replies
 /// have come, whether or not anybody still waits for them.
@@ -25,7 +38,7 @@ pub(super) struct Connection {
     stream: UnixStream,
     output: BytesMut,
     input: BytesMut,
-    decoder: Decoder,
+    parser: ReplyParser,
     pending: VecDeque<Pending>,
     /// For the replies to the oldest of them.
     memory: Reservation,
@@ -74,6 +87,9 @@ pub(super) enum Loss {
 
 /// The connection has ended, and each of its requests has an outcome.
 pub(super) struct Closed;
+
+/// The node has sent something that is not RESP, or that answers no request.
+struct Malformed;
 
 struct Pending {
     job: Job,
@@ -148,7 +164,7 @@ impl Connection {
             stream,
             output: BytesMut::new(),
             input: BytesMut::new(),
-            decoder: Decoder::default(),
+            parser: ReplyParser::new(REPLY_LIMITS),
             pending: VecDeque::new(),
             memory: budget.reservation(),
             written: 0,
@@ -202,7 +218,7 @@ impl Connection {
 
     /// Writes or reads once. To cancel it loses nothing.
     pub(super) async fn turn(&mut self) -> Result<(), Closed> {
-        self.input.reserve(READ_LENGTH);
+        self.input.reserve(self.parser.expected().min(READ_BYTES_MAX) + READ_BYTES_MIN);
         let (mut reader, mut writer) = self.stream.split();
         let wants_write = self.may_write && !self.output.is_empty();
         let read = tokio::select! {
@@ -233,22 +249,26 @@ impl Connection {
                 Some(first) => first.may_take(bytes, &mut self.memory),
                 None => bytes <= self.push_room,
             };
-            let reply = match self.decoder.next(&mut self.input, may_take)? {
+            let (length, reply) = self.parser.consume(&self.input, may_take).or(Err(Malformed))?;
+            self.input.advance(length);
+            let reply = match reply {
                 None => return Ok(()),
-                Some(Message::Push(push)) if is_confirmation(&push) => Some((push, 0)),
-                Some(Message::Push(push)) => {
+                Some(Consumed::Value(push @ Reply::Push(_), _)) if is_confirmation(&push) => {
+                    Some((push, 0))
+                }
+                Some(Consumed::Value(push @ Reply::Push(_), _)) => {
                     self.has_farewell |= kind_of(&push) == Some(FAREWELL);
                     if let Some(pushes) = self.pushes.as_mut().filter(|_| !self.has_farewell) {
                         pushes.push(push);
                     }
                     continue;
                 }
-                Some(Message::TooLarge) if self.pending.is_empty() => {
-                    self.pushes.as_mut().ok_or(Malformed)?.push(Reply::Null);
+                Some(Consumed::Skipped { is_push: true }) => {
+                    self.pushes.iter_mut().for_each(|pushes| pushes.push(Reply::Null));
                     continue;
                 }
-                Some(Message::Reply(reply, size)) => Some((reply, size)),
-                Some(Message::TooLarge) => None,
+                Some(Consumed::Value(reply, size)) => Some((reply, size)),
+                Some(Consumed::Skipped { is_push: false }) => None,
             };
             let first = self.pending.front_mut().ok_or(Malformed)?;
             match &reply {

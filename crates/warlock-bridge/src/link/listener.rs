@@ -14,10 +14,11 @@ use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use warlock_errors::HttpError;
 
-use super::command::{Access, Command, Request};
+use super::Command;
+use super::command::{Access, Request};
 use super::connection::{Connection, Job, Loss};
 use super::pool::{Pool, conclude};
-use super::reply::Reply;
+use super::reply::{IntoResult as _, Reply};
 use crate::limits::{ATTEMPTS_MAX, INBOX_BYTES_MAX, SIGNAL_BYTES_MAX};
 use crate::places::Place;
 use crate::problem::Problem;
@@ -143,8 +144,12 @@ impl Audience {
         };
         match push.as_array().unwrap_or_default() {
             [_, Reply::Bulk(channel), Reply::Bulk(message)] => {
-                for inbox in self.of_channels.get(channel).into_iter().flat_map(Inboxes::values) {
-                    inbox.add(|news| news.add_message(channel, message));
+                let Some((channel, inboxes)) = self.of_channels.get_key_value(&channel[..]) else {
+                    return;
+                };
+                let message = Bytes::copy_from_slice(message);
+                for inbox in inboxes.values() {
+                    inbox.add(|news| news.add_message(channel, &message));
                 }
             }
             [_, Reply::Array(keys)] => {

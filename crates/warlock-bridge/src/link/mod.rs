@@ -2,7 +2,6 @@
 
 mod command;
 mod connection;
-mod decoder;
 mod identity;
 mod lane;
 mod listener;
@@ -19,14 +18,15 @@ mod weak_map;
 use std::io;
 use std::os::unix::net::UnixStream;
 
-pub use command::{Access, Command, Script};
+pub use command::{Access, Script};
 pub use identity::{App, AppPort, CertificateNames, Identity, Peer};
 pub(crate) use identity::{Login, Password, User};
 pub use listener::{Interest, News};
 pub use pool::{Exclusive, Pool};
 pub(crate) use pool::{Links, Sharing};
-pub use reply::Reply;
+pub use reply::{IntoResult, Reply};
 pub use subscription::{Delivery, Subscription};
+pub use warlock_resp::Command;
 pub use weak_map::WeakMap;
 
 /// The node that the gateway runs in.

@@ -9,13 +9,14 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use warlock_errors::{ErrorCode, HttpError};
 
+use super::Command;
 use super::Node;
-use super::command::{Access, Command, Request};
+use super::command::{Access, Request};
 use super::connection::{Connection, Job, Loss, Outcome};
 use super::identity::{Identity, Peer, User};
 use super::lane::{LaneKind, LaneOwner, LaneSet};
 use super::listener::{Interest, Listener};
-use super::reply::Reply;
+use super::reply::{IntoResult as _, Reply};
 use super::subscription::Subscription;
 use super::trunk::{Route, Trunks};
 use super::weak_map::WeakMap;

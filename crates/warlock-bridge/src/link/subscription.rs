@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use warlock_errors::HttpError;
 
-use super::command::{Access, Command, Request};
+use super::Command;
+use super::command::{Access, Request};
 use super::connection::{Connection, Job, Receipt};
 use super::pool::{Pool, explain};
-use super::reply::Reply;
+use super::reply::{IntoResult as _, Reply};
 use crate::limits::PUSH_BYTES_MAX;
 use crate::places::Place;
 use crate::problem::Problem;

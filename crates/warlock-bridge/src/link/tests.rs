@@ -187,6 +187,41 @@ async fn after_a_farewell_only_the_command_at_fault_fails() {
 }
 
 #[tokio::test]
+async fn commands_behind_a_transaction_of_a_session_are_not_sent_again() {
+    let mut stage = Stage::new();
+    let line = "MULTI; SESSION.CALL 1 1 1 0 EXEC; INCR a; INCR b";
+    let call = stage.call(Access::Write, line);
+    let mut end = stage.accept().await;
+    end.expect(line).await;
+    end.say(&format!("+OK\r\n*1\r\n*0\r\n:1\r\n{FAREWELL}")).await;
+    assert_eq!(problem(call).await.0, 504);
+}
+
+#[tokio::test]
+async fn a_subscription_delivers_all_that_arrived_before_its_connection_ended() {
+    let mut stage = Stage::new();
+    let pool = Arc::clone(&stage.pool);
+    let opening = tokio::spawn(async move { pool.subscribe(Command::new("WATCH")).await });
+    let mut end = stage.accept().await;
+    end.expect("WATCH").await;
+    end.say("+OK\r\n>1\r\n:1\r\n").await;
+    let (mut subscription, _) = opening.await.unwrap().unwrap();
+    [(); 2].into_iter().for_each(|()| subscription.send(Command::new("RENEW")));
+    let subscriber = tokio::spawn(async move {
+        let mut all = Vec::new();
+        while let Ok(Delivery::Push(it) | Delivery::Reply(it)) = subscription.next().await {
+            all.push(it);
+        }
+        all
+    });
+    end.expect("RENEW; RENEW").await;
+    let deep = "*1\r\n".repeat(REPLY_DEPTH_MAX);
+    end.say(&format!(">1\r\n{deep}:2\r\n:3\r\n{FAREWELL}")).await;
+    let expected = [Reply::Push(vec![Reply::Integer(1)]), Reply::Null, Reply::Integer(3)];
+    assert_eq!(subscriber.await.unwrap(), expected);
+}
+
+#[tokio::test]
 async fn an_oversized_reply_or_command_concerns_only_its_own_request() {
     let mut stage = Stage::new();
     let deep = "*1\r\n".repeat(REPLY_DEPTH_MAX + 1) + ":1\r\n";

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use super::command::{Access, Command, Request};
+use super::Command;
+use super::command::{Access, Request};
 use super::connection::Job;
 use super::identity::{Identity, Peer};
 use super::lane::{LaneKind, LaneOwner, LaneSet};

@@ -127,5 +127,6 @@ fn pair(reply: Reply) -> Result<KeyValue> {
     let (Some(Reply::Bulk(value)), Some(Reply::Bulk(key))) = (rest.pop(), rest.pop()) else {
         return Err(UNEXPECTED);
     };
+    let (key, value) = (key.into(), value.into());
     Ok(KeyValue { key, create_revision, mod_revision, version, value, lease })
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
-use warlock_bridge::link::{Access, Command, Exclusive, Reply};
+use warlock_bridge::link::{Access, Command, Exclusive, IntoResult as _, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_etcd_messages::{
     Empty, HashKvRequest, HashKvResponse, HeaderResponse, MoveLeaderRequest, SnapshotResponse,
@@ -118,7 +118,7 @@ pub(crate) async fn hash(call: &Call, request: HashKvRequest) -> Result<HashKvRe
 
 async fn ask(connection: &mut Exclusive, access: Access, command: Command) -> Result<Bytes> {
     let reply = connection.send(access, &[command]).await?.pop().unwrap_or(Reply::Null);
-    reply.into_result()?.into_bytes().filter(|it| !it.is_empty()).ok_or(UNEXPECTED)
+    reply.into_result()?.into_bytes::<Bytes>().filter(|it| !it.is_empty()).ok_or(UNEXPECTED)
 }
 
 fn warlock(verb: &str) -> Command {

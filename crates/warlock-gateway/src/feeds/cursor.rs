@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
-use warlock_bridge::link::{Access, Command, Exclusive, Pool, Reply};
+use warlock_bridge::link::{Access, Command, Exclusive, IntoResult as _, Pool, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 

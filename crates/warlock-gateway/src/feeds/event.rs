@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     fn event(fields: &[&'static [u8]]) -> Event {
-        let fields = fields.iter().map(|it| Reply::Bulk(Bytes::from_static(it))).collect();
+        let fields = fields.iter().map(|it| Reply::Bulk(it.to_vec())).collect();
         Event::of_entry(&Reply::Array(vec![Reply::Bulk("5-1".into()), Reply::Array(fields)]))
             .unwrap()
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use warlock_bridge::link::{Access, Command, Pool, Reply};
+use warlock_bridge::link::{Access, Command, IntoResult as _, Pool, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 

@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, stream};
 use serde::Serialize;
 use tokio::time::timeout;
 use warlock_bridge::auth::Caller;
-use warlock_bridge::link::{Command, Delivery, Reply, Subscription};
+use warlock_bridge::link::{Command, Delivery, IntoResult as _, Reply, Subscription};
 use warlock_bridge::places::Place;
 use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
 use warlock_bridge::auth::Caller;
-use warlock_bridge::link::{Command, Reply};
+use warlock_bridge::link::{Command, IntoResult as _, Reply};
 use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};
 

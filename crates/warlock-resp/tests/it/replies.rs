@@ -122,6 +122,14 @@ fn a_client_reads_every_type() {
 }
 
 #[test]
+fn a_client_reads_whatever_a_script_sends_as_a_big_number() {
+    for text in ["", "-", "1.5", "no number"] {
+        let reply = written(Protocol::Resp3, |writer| writer.big_number(text));
+        assert_eq!(read(reply.as_bytes()), [Event::Reply(Value::BigNumber(text.into()))]);
+    }
+}
+
+#[test]
 fn replies_in_a_pipeline_come_one_by_one() {
     let input = b"+OK\r\n*2\r\n$1\r\na\r\n_\r\n>1\r\n+p\r\n:7\r\n";
     let values = [
@@ -155,9 +163,6 @@ fn a_client_refuses_what_is_no_reply() {
         (",1,5\r\n", invalid),
         (",infinity\r\n", invalid),
         (",0x1\r\n", invalid),
-        ("(\r\n", invalid),
-        ("(-\r\n", invalid),
-        ("(1.5\r\n", invalid),
         ("$-2\r\n", invalid),
         ("$abc\r\n", invalid),
         ("$3\r\nabcd\r\n", invalid),

@@ -107,17 +107,20 @@ impl Serialize for Json<'_> {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
         match self.0 {
             Reply::Null => out.serialize_none(),
-            Reply::Status(text) => out.serialize_str(text),
+            Reply::Simple(text) | Reply::BigNumber(text) => out.serialize_str(text),
             Reply::Error(_) => tagged("error", &Failure::of(self.0, None), out),
             Reply::Integer(number) => out.serialize_i64(*number),
             Reply::Double(number) if number.is_finite() => out.serialize_f64(*number),
             Reply::Double(number) => out.serialize_str(&number.to_string().to_lowercase()),
             Reply::Boolean(truth) => out.serialize_bool(*truth),
-            Reply::Bulk(bytes) => match str::from_utf8(bytes) {
+            Reply::Bulk(bytes) | Reply::Verbatim { text: bytes, .. } => match str::from_utf8(bytes)
+            {
                 Ok(text) => out.serialize_str(text),
                 Err(_) => Text::new(bytes).serialize(out),
             },
-            Reply::Array(elements) => out.collect_seq(elements.iter().map(Self)),
+            Reply::Array(elements) | Reply::Set(elements) | Reply::Push(elements) => {
+                out.collect_seq(elements.iter().map(Self))
+            }
             Reply::Map(pairs) if is_object(pairs) => {
                 out.collect_map(pairs.iter().map(|(key, value)| (Self(key), Self(value))))
             }
