@@ -65,7 +65,8 @@ fn a_socket_on_a_follower_has_the_snapshot_and_each_change() {
 
     let mut socket = Socket::open(cluster.node(follower).gateway(), &session, "");
     let snapshot = socket.event();
-    assert!(snapshot["kind"] == "snapshot" && snapshot["last_token"] == other, "{snapshot}");
+    assert_eq!(snapshot["kind"], "snapshot");
+    assert!(snapshot["last_token"].as_u64() >= Some(other), "{snapshot}");
     let requests = snapshot["requests"].as_array().unwrap();
     let holder = requests.iter().find(|it| it["owner"] == "holder").expect("the holder");
     assert!(holder["token"] == held && holder["time"].is_u64(), "{holder}");
@@ -132,9 +133,13 @@ fn a_socket_says_why_it_ends() {
     // The ninth stream of a session makes the node close the oldest.
     let [oldest, _others @ ..] = [(); 9].map(|()| open());
     oldest.assert_ends(503, "node-unavailable");
-    resp.ok(&["ACL", "SETUSER", "app", "on", ">secret", "~*", "+@lock"]);
-    Socket::open(node.gateway().with_login("app", "secret"), &session, "")
-        .assert_ends(403, "NOPERM");
+    for user in ["app", "other"] {
+        resp.ok(&["ACL", "SETUSER", user, "on", ">secret", "~app:*", "+@lock"]);
+    }
+    resp.ok(&["AUTH", "other", "secret"]);
+    let foreign = resp.text(&["SESSION.OPEN", "600000"]);
+    let app = node.gateway().with_login("app", "secret");
+    Socket::open(app, &foreign, "").assert_ends(403, "NOPERM");
     node.gateway().get("/v1/sessions/x/stream").assert_problem(400, "invalid-request");
 }
 

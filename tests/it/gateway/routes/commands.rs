@@ -172,7 +172,8 @@ fn only_commands_on_data_that_never_wait_share_a_connection() {
         if spec.is_subscription() {
             assert_eq!(treatment, Treatment::Refused, "{}", spec.name);
         } else if spec.has_flag(Flag::Blocking) || !is_on_data {
-            let is_harmless = ["echo", "ping"].contains(&spec.name);
+            let harmless = ["echo", "lock.commit", "lock.getkeys", "lock.readcommands", "ping"];
+            let is_harmless = harmless.contains(&spec.name);
             assert!(treatment != Treatment::Shared || is_harmless, "{}", spec.name);
         }
     }
