@@ -50,6 +50,8 @@ pub(super) fn transact(
     let exec = (lookup(b"exec").expect("the name is reserved"), *request);
     let begun = executor.observation.begin(exec, (0, Context::TopLevel), false, reply);
     let passed = execute_all(keyspace, executor, request, reply);
+    // Not every transaction has watches to skip.
+    executor.is_resuming = false;
     if let Some(begun) = begun {
         executor.observation.end(&begun, reply, Lookups::default());
     }

@@ -6,7 +6,7 @@ use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Draw, Replica, Words, with_request};
 use warlock_store::entry::{ConnectionId, Head, Kind};
 use warlock_store::limits::{EXPIRED_PER_BATCH, WATCH_KEPT_LONG_MS};
-use warlock_store::{COMMANDS, Class, Directive, Group, Transaction, check};
+use warlock_store::{COMMANDS, Class, Directive, Group, Serial, Stop, Transaction, check};
 use warlock_support::seeds::seed;
 use warlock_support::{needs, redis};
 
@@ -181,6 +181,36 @@ fn a_transaction_that_is_tried_first_does_not_abort_itself() {
     });
     assert_eq!(run(&mut plain, &transaction).as_bytes(), out);
     assert_eq!(tried.reader.checkpoint(), plain.reader.checkpoint());
+}
+
+#[test]
+fn a_commit_that_is_tried_first_runs_once_and_spares_no_later_transaction() {
+    let [mut tried, mut plain] = [small(), small()].map(Replica::new);
+    let [(watcher, numbers), _] = [&mut tried, &mut plain].map(|replica| {
+        let numbers = ["SESSION.OPEN 9000", "LOCK.ACQUIRE l me PX 9000"].map(|line| {
+            let reply = replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes)));
+            str::from_utf8(&reply[1..]).unwrap().trim().parse::<u64>().unwrap()
+        });
+        (watching(replica, 1, "k"), numbers)
+    });
+    let ([session, token], mut commit) = (numbers, Transaction::default());
+    for line in ["INCR k", "EVAL for\ti=1,100000\tdo\tend 0", &format!("LOCK.RELEASE l {token}")] {
+        push(&mut commit, 0, line);
+    }
+    commit.push_stop(Stop::Commit(b""));
+    commit.execute_once(Serial::with_gaps(session, 1, 1, 0));
+    let (head, mut out) = (Head::of(Kind::Transaction), Vec::new());
+    with_request(&commit.words().collect::<Vec<_>>(), |request| {
+        tried.batch(|applier| {
+            let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
+            assert!(!applier.try_apply(head, request, reply, &mut 10_000));
+            applier.apply(head, request, reply);
+        });
+    });
+    assert!(out.starts_with(b"*2\r\n+COMMITTED\r\n*2\r\n:1\r\n"), "{}", out.escape_ascii());
+    assert_eq!(run(&mut plain, &commit).as_bytes(), out);
+    assert_eq!(tried.reader.checkpoint(), plain.reader.checkpoint());
+    assert!(tried.aborts(&watcher));
 }
 
 #[test]

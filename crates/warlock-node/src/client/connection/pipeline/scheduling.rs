@@ -11,7 +11,7 @@ use warlock_store::{Addressee, Class, Property};
 
 use super::Pipeline;
 use crate::api::shared::Shared;
-use crate::client::commands;
+use crate::client::commands::{self, Commit};
 use crate::client::worker::Turn;
 use crate::limits::HELD_UP;
 use crate::scheduler::{Application, CostKey, Demand, Need, Permit, Verdict};
@@ -126,7 +126,10 @@ pub fn may_be_paced(user: &str, mut requests: &[u8], shared: &Shared) -> bool {
         is_queued = (is_queued || spec.has(Property::BeginsTransaction))
             && !spec.has(Property::ExecutesTransaction)
             && !commands::is_exec_once(spec, request);
-        if is_queued || spec.class == Class::Write {
+        if request.name().eq_ignore_ascii_case(b"LOCK.COMMIT") {
+            let commit = Commit::parse(request, &shared.store).ok();
+            key = commit.and_then(|it| it.demand(&shared.store).cost_key);
+        } else if is_queued || spec.class == Class::Write {
             key = CostKey::of(spec, request).map(|it| it.after(key)).or(key);
         }
         if !is_queued && shared.scheduler.paced_cost(user, key.take()).is_some() {
