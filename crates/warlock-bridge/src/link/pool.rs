@@ -22,8 +22,8 @@ use super::trunk::{Route, Trunks};
 use super::weak_map::WeakMap;
 use crate::budget::{Budget, Purpose};
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, HELD_AFTER, LINK_WAIT_MAX, QUEUED_BYTES_MAX,
-    REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, HELD_AFTER, LINK_WAIT_MAX, PUSH_BYTES_MAX,
+    QUEUED_BYTES_MAX, REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
 };
 use crate::places::{Place, Places};
 use crate::problem::Problem;
@@ -293,7 +293,13 @@ impl Pool {
         self: &Arc<Self>,
         command: Command,
     ) -> Result<(Subscription, Reply), Problem> {
-        Subscription::open(self, self.exclusive_place()?, command).await
+        let place = self.exclusive_place()?;
+        let mut connection = self.connect().await?;
+        connection.listen(PUSH_BYTES_MAX);
+        let outcome = connection.exchange(Request::new(Access::Read, &[command])).await;
+        let reply = outcome.map_err(|loss| explain(loss, Access::Read))?.swap_remove(0);
+        let reply = reply.into_result().map_err(Problem::of_read)?;
+        Ok((Subscription::new(connection, place), reply))
     }
 
     /// A place for one more request that waits, or for the stream of a session.
@@ -477,7 +483,7 @@ pub(super) fn conclude(
     Some(timed_out.map_or(Ok(replies), |problem| Err(problem.of_read())))
 }
 
-pub(super) fn explain(loss: Loss, access: Access) -> Problem {
+fn explain(loss: Loss, access: Access) -> Problem {
     let limits = || format!("{REPLY_BYTES_MAX} bytes or {REPLY_DEPTH_MAX} levels");
     match (loss, access) {
         (Loss::Refused(problem), _) => problem,

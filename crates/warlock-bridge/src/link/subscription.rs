@@ -1,16 +1,13 @@
 //! A connection on which the node pushes, and which takes further commands meanwhile.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use warlock_errors::HttpError;
 
 use super::Command;
 use super::command::{Access, Request};
 use super::connection::{Connection, Job, Receipt};
-use super::pool::{Pool, explain};
-use super::reply::{IntoResult as _, Reply};
-use crate::limits::PUSH_BYTES_MAX;
+use super::reply::Reply;
 use crate::places::Place;
 use crate::problem::Problem;
 
@@ -34,19 +31,9 @@ pub enum Delivery {
 }
 
 impl Subscription {
-    /// Sends the `command` after which the node pushes, and returns its reply too.
-    pub(super) async fn open(
-        pool: &Arc<Pool>,
-        place: Place,
-        command: Command,
-    ) -> Result<(Self, Reply), Problem> {
-        let mut connection = pool.connect().await?;
-        connection.listen(PUSH_BYTES_MAX);
-        let outcome = connection.exchange(Request::new(Access::Read, &[command])).await;
-        let reply = outcome.map_err(|loss| explain(loss, Access::Read))?.swap_remove(0);
-        let reply = reply.into_result().map_err(Problem::of_read)?;
-        let (pushes, pending) = Default::default();
-        Ok((Self { connection, pushes, pending, _place: place }, reply))
+    /// Takes over a `connection` that listens, and on which the node has accepted a subscription.
+    pub(super) const fn new(connection: Connection, place: Place) -> Self {
+        Self { connection, pushes: VecDeque::new(), pending: VecDeque::new(), _place: place }
     }
 
     /// Queues a command, which [`Self::next`] sends. The caller limits [`Self::pending`].
