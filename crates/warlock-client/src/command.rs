@@ -2,19 +2,6 @@
 
 use std::fmt;
 
-/// Only for the deprecated [`Command::is_read`]. The client itself asks the cluster.
-const READS: &str = "\
-    bitcount bitfield_ro bitpos dbsize digest dump eval_ro evalsha_ro exists expiretime fcall_ro \
-    feed.list geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit \
-    getrange hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield \
-    hscan hstrlen httl hvals key.prefix key.range keys lcs lindex llen lock.check lock.info \
-    lock.list lock.queue lock.scan lpos lrange mget object pexpiretime pfcount pttl randomkey \
-    scan scard sdiff session.info session.list session.scan sinter sintercard sismember smembers \
-    smismember sort_ro srandmember sscan strlen substr sunion touch ttl type xinfo xlen xpending \
-    xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember \
-    zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank \
-    zscan zscore zunion";
-
 /// One command: a name and arguments of any bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command(warlock_resp::Command);
@@ -42,13 +29,6 @@ impl Command {
     #[must_use]
     pub fn name(&self) -> &[u8] {
         self.0.name()
-    }
-
-    /// Whether it was a command on data that changes nothing in Warlock 0.6.0.
-    #[deprecated(since = "0.7.0", note = "use `Client::is_read`, which asks the cluster")]
-    #[must_use]
-    pub fn is_read(&self) -> bool {
-        READS.as_bytes().split(|it| *it == b' ').any(|it| it.eq_ignore_ascii_case(self.name()))
     }
 
     /// Whether the name and the arguments after it start with `words`, in any case.

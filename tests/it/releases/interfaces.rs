@@ -23,7 +23,8 @@ fn assert_nothing_lost(lost: &[String]) {
 fn every_released_name_exists() {
     let mut wanted = released("names.list");
     let current = names::current(&wanted);
-    let exceptions = names::exceptions();
+    let mut exceptions = names::exceptions();
+    exceptions.retain(|name| !name.starts_with("rust "));
     let lost = names::lost(&wanted, &current);
     let needless = Vec::from_iter(exceptions.iter().filter(|name| !lost.contains(name)));
     assert!(needless.is_empty(), "delete these from exceptions.list: {needless:?}");
@@ -94,7 +95,11 @@ fn every_shipped_settings_file_is_accepted() {
 
 #[test]
 fn code_for_every_released_rust_interface_compiles() {
-    assert_nothing_lost(&rust::lost(&released("rust.list")));
+    let (mut wanted, exceptions) = (released("rust.list"), names::exceptions());
+    wanted.retain(|line| {
+        !exceptions.iter().any(|it| it.strip_prefix("rust ") == line.split('\t').next())
+    });
+    assert_nothing_lost(&rust::lost(&wanted));
 }
 
 #[test]
