@@ -49,7 +49,9 @@ class Connector:
                 return connection
             except FAILURES as failure:
                 self.members.suspect(target)
-                failures.append(failure)
+                # The files may have been read meanwhile, and have a new password or CA.
+                is_outdated = login is not self.logins.result and not isinstance(failure, OSError)
+                failures.append(ConnectionError(str(failure)) if is_outdated else failure)
             if now() >= deadline:
                 break
         # A node that may still answer counts most, and an address without a node least.
