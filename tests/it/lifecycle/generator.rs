@@ -72,6 +72,7 @@ impl Generator {
         self.write_values();
         self.write_scripts();
         self.write_locks();
+        self.write_calls();
         self.write_etcd();
         self.write_settings();
         self.write_users();

@@ -25,6 +25,8 @@ pub(super) struct Holdings {
     last: Option<(i64, i64)>,
     /// The same of the user `holder`, and its lock `owned:ROUND`.
     owned: Option<(i64, i64)>,
+    /// The session of the calls, and its requests with the replies that their repeats must get.
+    calls: Option<(i64, Vec<(String, Value)>)>,
     /// Every later token must be greater.
     highest_token: i64,
 }
@@ -198,6 +200,51 @@ impl Generator {
         self.run(&format!("ETCD.LEASE GRANT {} 86400 FROM 192.0.2.{round}", 1000 + round));
         self.run(&format!("ETCD.LEASE REVOKE {}", 1000 + round));
         (self.node, self.holdings.owned) = (anonymous, Some((session, token)));
+    }
+
+    /// Leaves a session with gaps in its serials, kept replies, and requests with a longest hold.
+    pub(super) fn write_calls(&mut self) {
+        self.node.select(SAMPLE_DB);
+        if let Some((session, kept)) = self.holdings.calls.take() {
+            for (line, reply) in kept {
+                assert_eq!(self.run(&line), reply, "{line}");
+            }
+            self.continue_calls(self.round - 1, session);
+        }
+        let round = self.round;
+        let session = self.new_token(&format!("SESSION.OPEN {} NAME calls{round}", 20 * DAY_MS));
+        let token =
+            self.new_token(&format!("LOCK.ACQUIRE section:{round} owner SESSION {session}"));
+        let (call, key) = (format!("SESSION.CALL {session}"), format!("calls:{round}"));
+        let lines = [
+            format!("{call} 7 2 0 INCR {key}"),
+            format!("{call} 3 2 0 INCR {key}"),
+            format!("{call} 8 2 7 INCRBY {key} x"),
+            format!("LOCK.COMMIT {session} 900 2 section:{round} {token} WRITE 2 INCR {key}"),
+            format!("LOCK.ACQUIRE limited:{round} first SESSION {session} HOLD {DAY_MS}"),
+            format!("LOCK.ACQUIRE limited:{round} second SESSION {session} QUEUE 0 HOLD {DAY_MS}"),
+        ];
+        let kept = lines.map(|line| (line.clone(), self.run(&line)));
+        self.holdings.calls = Some((session, kept.into()));
+    }
+
+    /// Checks that the session of an earlier round knows its serials and its longest holds.
+    fn continue_calls(&mut self, round: usize, session: i64) {
+        let call = |serials| format!("SESSION.CALL {session} {serials} INCR calls:{round}");
+        for (serials, code) in [("1 1 0", "-NOREPLY"), ("5 2 4", "-SERIAL")] {
+            let refusal = text(&self.node.pipeline(&[words(&call(serials))])[0]);
+            assert!(refusal.starts_with(code), "{}: {refusal}", call(serials));
+        }
+        assert_eq!(self.run(&call("4 2 3")), Value::Array(vec![Value::Integer(4)]));
+        for owner in ["first", "second"] {
+            let token = text(&self.run(&format!("LOCK.CANCEL limited:{round} {owner}")));
+            let left = text(&self.run(&format!("LOCK.CHECK limited:{round} {token}")));
+            // The hold, and a tenth of the TTL of the session.
+            let days = left.parse::<usize>().map(|ms| ms.div_ceil(DAY_MS));
+            assert_eq!(days, Ok(3), "{owner} has {left} ms");
+            self.run(&format!("LOCK.RELEASE limited:{round} {token} SESSION {session}"));
+        }
+        self.run(&format!("SESSION.WATCH {session} NOLOOP"));
     }
 
     /// Changes the settings that are part of the state. The data is far too small to be evicted.
