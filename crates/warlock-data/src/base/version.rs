@@ -250,7 +250,7 @@ features! {
     /// the nodes do.
     RedisSize since 7,
     /// A lock request can have a longest hold, and a session can have calls whose serials have
-    /// gaps.
+    /// gaps. A queued request is not granted after its limit, even during a reprieve.
     LockProtocol since 7,
     /// The state keeps the name of a deleted user who still has a lock or a session.
     DeletedHolders since 7,

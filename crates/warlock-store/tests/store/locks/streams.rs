@@ -116,6 +116,17 @@ fn a_hold_ends_a_tenth_of_the_ttl_after_its_limit_whatever_its_holder_sends() {
 }
 
 #[test]
+fn a_request_is_not_granted_after_its_limit_while_renewals_are_delayed() {
+    let (mut trio, id) = watched(" NOLOOP");
+    let token = trio.ask(11, "LOCK.ACQUIRE l first PX 9000");
+    trio.ask(11, &format!("LOCK.ACQUIRE l late SESSION {id} QUEUE 100"));
+    let arrived_us = trio.now_us();
+    trio.hold_up(200);
+    assert_eq!(trio.ask_since(arrived_us, 11, &format!("LOCK.RELEASE l {token}")), "OK");
+    assert_eq!(trio.told(), ["21 withdrawn late timeout"]);
+}
+
+#[test]
 fn the_name_of_a_deleted_user_stays_while_it_holds_a_lock() {
     let mut trio = Trio::new();
     let delete = |trio: &mut Trio, name: &str| {
