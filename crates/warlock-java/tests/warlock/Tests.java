@@ -42,6 +42,7 @@ final class Tests {
         for (Test test : List.<Test>of(
                 Tests::threadsExcludeEachOtherAndNoneIsLeft,
                 Tests::aWaitThatEndsNamesTheHolderAndLeavesTheQueue,
+                Tests::manyInterruptedWaitersLeaveNothing,
                 Tests::readersAndPermitsAdmitSeveralHolders,
                 Tests::theStageTellsALossFromARelease,
                 Tests::aSectionTellsWhatItHasWritten,
@@ -119,6 +120,22 @@ final class Tests {
         holder.close();
         Lock next = client.lock(name).await(TIMEOUT);
         equal(!next.owner().equals(holder.owner()) && next.token() > holder.token(), true);
+    }
+
+    private void manyInterruptedWaitersLeaveNothing() throws Exception {
+        Lock holder = client.lock(name).await();
+        List<Thread> threads = new ArrayList<>();
+        while (threads.size() < 300) {
+            threads.add(Threads.startDaemon("test", new FutureTask<>(() -> {
+                client.lock(name).await().close();
+                return null;
+            })));
+        }
+        eventually(() -> waiters() == threads.size());
+        threads.forEach(Thread::interrupt);
+        holder.close();
+        client.lock(name).await(TIMEOUT).close();
+        eventually(() -> waiters() == 0);
     }
 
     private void readersAndPermitsAdmitSeveralHolders() throws Exception {

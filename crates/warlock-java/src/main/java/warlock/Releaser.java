@@ -1,10 +1,16 @@
 package warlock;
 
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Function;
 
 /** Gives back grants and queue positions: for a caller, or in the background until it succeeds. */
 final class Releaser {
+    /** Requests that are given back in one round trip. */
+    private static final int BATCH_MAX = 256;
+
     private final Session session;
     private final Cluster cluster;
     private volatile Thread thread;
@@ -16,8 +22,7 @@ final class Releaser {
 
     /** Leaves the queue. Returns the token if the request was granted first, or else 0. */
     long cancel(Contender contender, Deadline deadline) throws InterruptedException {
-        List<String> command = List.of("LOCK.CANCEL", contender.name(), contender.owner);
-        long token = cluster.call(deadline).send(command).checked().integer();
+        long token = cluster.call(deadline).send(cancelCommand(contender)).checked().integer();
         contender.mayBeQueued = token != 0;
         return token;
     }
@@ -25,16 +30,9 @@ final class Releaser {
     /** Returns false if the grant had ended before. */
     boolean release(Contender contender, long token, Deadline deadline)
             throws InterruptedException {
-        List<String> command =
-                Arguments.join("LOCK.RELEASE", contender.name(), token, "SESSION", session.id);
         String outcome = contender.signal.outcome();
-        if (Contender.OVERDUE.equals(outcome)) {
-            command.add("OVERDUE");
-        } else if (Lock.BROKEN_OFF.equals(outcome)) {
-            command.addAll(List.of("REASON", outcome));
-        }
         Call call = cluster.call(deadline);
-        Reply reply = call.send(command);
+        Reply reply = call.send(releaseCommand(contender, token));
         boolean hadEnded = reply.hasCode("FENCED", "NOSESSION");
         if (!hadEnded) {
             reply.checked();
@@ -63,8 +61,9 @@ final class Releaser {
             List<Contender> abandoned = session.contenders.abandoned();
             int denied = 0;
             try {
-                for (Contender contender : abandoned) {
-                    denied += giveBack(contender) ? 0 : 1;
+                for (int first = 0; first < abandoned.size(); first += BATCH_MAX) {
+                    int end = Math.min(first + BATCH_MAX, abandoned.size());
+                    denied += giveBack(abandoned.subList(first, end));
                 }
             } catch (UnavailableException | RejectedException error) {
                 Thread.sleep(Call.ATTEMPT_MIN);
@@ -82,15 +81,34 @@ final class Releaser {
         }
     }
 
-    /** Returns false if the cluster refuses. */
-    private boolean giveBack(Contender contender) throws InterruptedException {
+    /**
+     * Cancels the requests together, and then releases the grants together. Returns how many the
+     * cluster has refused.
+     */
+    private int giveBack(List<Contender> abandoned) throws InterruptedException {
+        Map<Contender, Long> tokens = new HashMap<>();
+        abandoned.forEach(it -> tokens.put(it, it.grant()));
+        List<Contender> queued =
+                abandoned.stream().filter(it -> tokens.get(it) == 0 && it.mayBeQueued).toList();
+        Map<Contender, Reply> replies = sendForEach(queued, Releaser::cancelCommand);
+        replies.forEach((it, reply) -> tokens.put(it, reply.isError() ? 0 : reply.integer()));
+        List<Contender> granted = abandoned.stream().filter(it -> tokens.get(it) != 0).toList();
+        replies.putAll(sendForEach(granted, it -> releaseCommand(it, tokens.get(it))));
+        int refused = 0;
+        for (Contender contender : abandoned) {
+            refused += retire(contender, tokens.get(contender), replies.get(contender)) ? 0 : 1;
+        }
+        return refused;
+    }
+
+    /** Takes the last reply for a contender, if any. Returns false if the cluster has refused. */
+    private boolean retire(Contender contender, long token, Reply reply) {
         try {
-            long token = contender.grant();
-            if (token == 0 && contender.mayBeQueued) {
-                token = cancel(contender, cluster.deadline());
+            if (reply != null && !reply.hasCode("FENCED", "NOSESSION")) {
+                reply.checked();
             }
             if (token != 0) {
-                release(contender, token, cluster.deadline());
+                contender.endThrough(token);
             }
         } catch (ServerException refusal) {
             // The cluster ends a wait when it takes the right away, but not a grant.
@@ -102,5 +120,35 @@ final class Releaser {
         contender.mayBeQueued = false;
         session.contenders.retire(contender);
         return true;
+    }
+
+    private Map<Contender, Reply> sendForEach(
+            List<Contender> contenders, Function<Contender, List<String>> command)
+            throws InterruptedException {
+        Map<Contender, Reply> replies = new HashMap<>();
+        if (!contenders.isEmpty()) {
+            List<List<String>> commands = contenders.stream().map(command).toList();
+            List<Reply> received = cluster.call(cluster.deadline()).sendAll(connection -> commands);
+            for (int index = 0; index < received.size(); index++) {
+                replies.put(contenders.get(index), received.get(index));
+            }
+        }
+        return replies;
+    }
+
+    private static List<String> cancelCommand(Contender contender) {
+        return List.of("LOCK.CANCEL", contender.name(), contender.owner);
+    }
+
+    private List<String> releaseCommand(Contender contender, long token) {
+        List<String> command =
+                Arguments.join("LOCK.RELEASE", contender.name(), token, "SESSION", session.id);
+        String outcome = contender.signal.outcome();
+        if (Contender.OVERDUE.equals(outcome)) {
+            command.add("OVERDUE");
+        } else if (Lock.BROKEN_OFF.equals(outcome)) {
+            command.addAll(List.of("REASON", outcome));
+        }
+        return command;
     }
 }
