@@ -223,6 +223,7 @@ class Admin(Actor):
             options += ["--wait", f"{wait}s"]
         super().stop()
         self._stderr.truncate(0)
+        self._stderr.seek(0)
         command = [*self._wrapper, ADMIN, *options, "--", "sh", "-c", job]
         self.child = Child(*command, stderr=self._stderr)
 

@@ -38,7 +38,7 @@ const USAGE: &str = "ERR syntax error: LOCK.COMMIT session-id serial lowest name
 const NOT_ON_DATA: &str = "ERR a section can write only with a command on data, or a script";
 const WRITES_READ_KEY: &str = "ERR a section under a semaphore cannot write a key that it has \
                                read, because another holder may have changed it: take the lock \
-                               exclusively, or use an atomic command or a script";
+                               exclusively, or read and write in one command or script";
 
 /// A parsed `LOCK.COMMIT`.
 pub(crate) struct Commit<'r> {
@@ -109,9 +109,14 @@ impl<'r> Commit<'r> {
 
     /// The position of the first write that cannot be executed whatever the data, and its error.
     fn first_refusal(&self, store: &Reader) -> Option<(u64, String)> {
-        let read = self.reads.iter().map(|read| keys_of(*read, store)).collect::<Option<Vec<_>>>();
+        // A script that declares no key may access any.
+        let keys_of = |request: Request<'r>| {
+            let is_script = store.lookup(request.name()).is_some_and(CommandSpec::runs_script);
+            keys_of(request, store).filter(|keys| !(is_script && keys.is_empty()))
+        };
+        let read = self.reads.iter().map(|read| keys_of(*read)).collect::<Option<Vec<_>>>();
         let read = read.map(|keys| BTreeSet::from_iter(keys.into_iter().flatten()));
-        let was_read = |write| match (&read, keys_of(write, store)) {
+        let was_read = |write| match (&read, keys_of(write)) {
             (Some(read), Some(keys)) => keys.iter().any(|key| read.contains(key)),
             (Some(read), None) => !read.is_empty(),
             (None, keys) => keys.is_none_or(|keys| !keys.is_empty()),

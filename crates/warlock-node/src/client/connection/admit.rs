@@ -78,7 +78,9 @@ pub(super) fn admit(
         && let Some(inner) = spec.all_wrapped(&request).last()
     {
         if spec.is_exactly_once() && command.is_on_data() && is_connection_command(inner) {
-            return Err(CommandSpec::NOT_ONCE.to_owned().into());
+            return Err(CommandSpec::NOT_ONCE
+                .replacen("SESSION.ONCE", &spec.name.to_uppercase(), 1)
+                .into());
         }
         if first_secret(inner) < inner.len() {
             return Err(UNGUARDABLE.to_owned().into());

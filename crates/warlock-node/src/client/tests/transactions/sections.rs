@@ -32,6 +32,7 @@ fn a_write_that_the_node_refuses_aborts_the_section_and_releases() {
         ("WRITE 5 LOCK.GUARD l 1 AUTH secret", "-ERR a section can write only"),
         ("WRITE 1 NOSUCH", "-ERR unknown command"),
         ("WRITE 3 SET b 1 READ 3 MGET a b", "-ERR a section under a semaphore"),
+        ("WRITE 3 EVAL return 0 READ 2 GET a", "-ERR a section under a semaphore"),
         ("WRITE 1 FLUSHDB READ 2 GET a", "-ERR a section under a semaphore"),
     ] {
         let (mut desk, id, token) = holding();
