@@ -190,6 +190,14 @@ test('a lock has one holder', async () => {
   assert.equal(await first.get('sum'), '10');
 });
 
+test('a write that is passed to read() is executed once', async () => {
+  const warlock = await client();
+  assert.equal(await warlock.read('BLPOP', 'misread', 0), null);
+  await warlock.command('RPUSH', 'misread', 'a', 'b', 'c');
+  assert.deepEqual(await warlock.read('BLPOP', 'misread', 0), ['misread', 'a']);
+  assert.deepEqual(await warlock.read('LRANGE', 'misread', 0, -1), ['b', 'c']);
+});
+
 test('a last command and the release are one step', async () => {
   const warlock = await client();
   const count = (lock) => lock.releaseAfter('INCR', 'last');
@@ -311,8 +319,8 @@ test('only a client of a gateway loads the code for browsers', async () => {
 
 test('a release gives its reason to the history', async () => {
   const lock = await (await client()).lock('reasoned');
-  await assert.rejects(lock.release({ reason: '' }), RangeError);
-  await lock.release({ reason: 'the input is missing' });
+  await lock.release({ reason: `the input is missing: ${'ü'.repeat(2000)}` });
+  await (await (await client()).lock('reasoned')).release({ reason: '' });
   await lock.release();
   await eventually(async () => assert.match(await cluster.ask('LOCK.HISTORY reasoned'), /input/));
 });

@@ -109,7 +109,7 @@ export class Calls {
       for (const call of calls) call.isRead ??= this.catalog.isRead(call.operation as Command);
       if (goesAlone(calls[0]!)) {
         const { resolve, reject } = calls[0]!.result;
-        this.dispatcher.readAlone(commandOf(calls[0]!)).then(resolve, reject);
+        this.#readAlone(commandOf(calls[0]!)).then(resolve, reject);
         return calls.slice(1);
       }
       const rest = calls.slice(sharedLength(calls));
@@ -126,6 +126,12 @@ export class Calls {
       needy!.result.reject(error);
       return calls.filter((it) => it !== needy);
     }
+  }
+
+  /** A write to keys must not be sent twice, whatever the application says of it. */
+  async #readAlone(command: Command): Promise<Reply> {
+    const isWrite = await this.catalog.mayWriteKeys(command);
+    return isWrite ? this.command(command) : this.dispatcher.readAlone(command);
   }
 
   async #read(calls: Call[]): Promise<void> {

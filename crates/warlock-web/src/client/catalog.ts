@@ -33,6 +33,12 @@ export class Catalog {
     return this.#reads!.has(name) && !blocks;
   }
 
+  /** Whether a command is no read, and concerns keys. Needs `load`. */
+  async mayWriteKeys(command: Command): Promise<boolean> {
+    if (this.#reads!.has(toText(command[0]!).toLowerCase())) return false;
+    return (await this.keysOf(command))?.length !== 0;
+  }
+
   /** The keys of a command, or null if it concerns keys that it does not name. */
   async keysOf(command: Command): Promise<string[] | null> {
     const keys = await this.dispatcher.read(['LOCK.GETKEYS', ...command]);

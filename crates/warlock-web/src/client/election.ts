@@ -2,7 +2,7 @@
 
 import { checkOptions, onAbort, pause } from '../util.js';
 import type { Limits } from './dispatcher.js';
-import { WarlockError } from './error.js';
+import { hasCode, WarlockError } from './error.js';
 import { Lock, type Locker, type LockOptions } from './lock.js';
 import { toCommand } from './values.js';
 
@@ -51,13 +51,26 @@ export class Election {
     );
     try {
       for (let told: Leader | null | undefined; ; await pause(POLL_MS, ending.signal)) {
-        const leader = await this.#query({ signal: ending.signal, deadline: Infinity });
+        const leader = await this.#poll(ending.signal);
         if (told === undefined || leader?.token !== told?.token) yield (told = leader);
       }
     } catch (error) {
       if (!(error instanceof WarlockError && ending.signal.aborted)) throw error;
     } finally {
       undo();
+    }
+  }
+
+  /** Outlasts an outage, but not the end of the cluster. */
+  async #poll(signal: AbortSignal): Promise<Leader | null> {
+    const { dispatcher } = this.locker.locks.sessions;
+    for (; ; await pause(POLL_MS, signal)) {
+      try {
+        return await this.#query({ signal, deadline: dispatcher.deadline });
+      } catch (error) {
+        const isFinal = hasCode(error, 'aborted', 'closed', 'other-cluster');
+        if (isFinal || !(error instanceof WarlockError) || error.isPermanent) throw error;
+      }
     }
   }
 

@@ -1,6 +1,6 @@
 /** Native locks. They belong to a session, so they are kept for as long as this program runs. */
 
-import { checkOptions, isText, keepCurrent } from '../util.js';
+import { checkOptions, keepCurrent } from '../util.js';
 import type { Calls } from './calls.js';
 import type { Catalog } from './catalog.js';
 import { checkTime } from './clock.js';
@@ -14,6 +14,13 @@ import { Waiter } from './waiter.js';
 const CAUSE_WAIT_MS = 1000;
 
 const REASON_BYTES_MAX = 1024;
+
+/** The start of a reason. No reason may keep a lock from being released. */
+function shortened(reason: unknown): string {
+  const bytes = new Uint8Array(REASON_BYTES_MAX);
+  const { written } = new TextEncoder().encodeInto(String(reason), bytes);
+  return new TextDecoder().decode(bytes.subarray(0, written));
+}
 
 export interface LockOptions {
   /**
@@ -157,12 +164,9 @@ export class Lock {
    */
   async release(options: ReleaseOptions = {}): Promise<void> {
     checkOptions('release', options, 'reason');
-    const { reason } = options;
-    if (reason !== undefined && !(reason && isText(reason, REASON_BYTES_MAX))) {
-      throw new RangeError(`a reason is a string of 1 to ${REASON_BYTES_MAX} bytes`);
-    }
     if (this.#released) return this.#released;
-    const extra = reason === undefined ? [] : ['REASON', reason];
+    const reason = shortened(options.reason ?? '');
+    const extra = reason ? ['REASON', reason] : [];
     if (!this.isHeld) return (this.#released = this.#giveBackLost(extra));
     const isReleased = await this.#releaseBy(async () => {
       await this.calls.drained();

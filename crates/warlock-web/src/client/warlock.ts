@@ -216,7 +216,8 @@ export class Warlock {
 
   /**
    * Sends a command that changes nothing, and so may be sent twice. Later calls do not wait for one
-   * that blocks or is not about data.
+   * that blocks or is not about data. A command that may write its keys, such as `BLPOP`, is
+   * executed as by `command`.
    */
   async read(...args: Word[]): Promise<Reply> {
     return this.#calls.read(toCommand(args.flat()));

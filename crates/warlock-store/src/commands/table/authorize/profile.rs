@@ -157,7 +157,7 @@ fn of_module(spec: &CommandSpec) -> (Categories, Extra) {
 
 fn extra_of_connection_command(name: &str) -> Extra {
     match name {
-        "auth" | "hello" | "lock.readcommands" | "quit" | "reset" => Extra::Open,
+        "auth" | "hello" | "lock.getkeys" | "lock.readcommands" | "quit" | "reset" => Extra::Open,
         "select" => Extra::Database(1),
         "monitor" | "slowlog|get" | "slowlog|len" | "slowlog|reset" => {
             Extra::AllDatabases(Rights::READ)
