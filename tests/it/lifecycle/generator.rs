@@ -149,7 +149,8 @@ impl Generator {
 
     fn note_used(&mut self, command: &Words) {
         let command: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-        let spec = lookup(command[0]).expect("a command of the table");
+        // The log does not know the commands of a node, such as `LOCK.COMMIT`.
+        let Some(spec) = lookup(command[0]) else { return };
         let spec = with_request(&command, |request| spec.specific(request)).unwrap_or(spec);
         self.unused.remove(spec.name);
     }

@@ -38,7 +38,7 @@ const USAGE: &str = "ERR syntax error: LOCK.COMMIT session-id serial lowest name
 const NOT_ON_DATA: &str = "ERR a section can write only with a command on data, or a script";
 const WRITES_READ_KEY: &str = "ERR a section under a semaphore cannot write a key that it has \
                                read, because another holder may have changed it: take the lock \
-                               exclusively, or read and write in one command or script";
+                               exclusively, or leave the read to the command that writes";
 
 /// A parsed `LOCK.COMMIT`.
 pub(crate) struct Commit<'r> {
