@@ -284,8 +284,13 @@ impl Generator {
             "ACL SETUSER user{round} reset on >password{round} >other ~round{round}:* %R~*:[0-9] \
              &news:* db=0,{SAMPLE_DB} +@read -@hash +config|get +select|1 (+set %W~written)"
         ));
+        self.run("ACL SETUSER leaked on >leaked ~job:* +@lock +select");
+        // The name of a deleted user stays while it holds a lock.
+        let lock = format!("LOCK.ACQUIRE job:{round} owner PX {}", 20 * DAY_MS);
+        let token = text(&self.node.logged_in("leaked leaked").pipeline(&[words(&lock)])[0]);
+        assert!(token.parse::<u64>().is_ok(), "{lock}: {token}");
         self.run(&format!("ACL SETUSER job{round}"));
-        self.run(&format!("ACL DELUSER job{round}"));
+        self.run(&format!("ACL DELUSER job{round} leaked"));
         if let Some(last) = round.checked_sub(1) {
             self.run(&format!("ACL SETUSER user{last} off skip-sanitize-payload -get"));
         }

@@ -15,8 +15,8 @@ use crate::commands::table::COMMANDS;
 const PROTOCOLS: [Protocol; 2] = [Protocol::Resp2, Protocol::Resp3];
 
 /// They are refused, or tell of the session or of what a replica has seen.
-const UNCOMPARED: &str = "key.prefix key.range lock.guard object session.close session.info \
-                          session.once";
+const UNCOMPARED: &str = "key.prefix key.range lock.guard object session.call session.close \
+                          session.info session.once session.watch";
 
 pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     let mut plain = PROTOCOLS.map(|protocol| Replica { protocol, ..Replica::new(make()) });

@@ -31,9 +31,9 @@ const LISTING_FEEDS: &str = "feed.list";
 
 /// They reach no key and no lock by its name, and neither do the subcommands of the families.
 const WITHOUT_KEYS: &str = "dbsize function psubscribe publish pubsub punsubscribe script \
-                            session.close session.list session.once session.open session.renew \
-                            shared.hello spublish ssubscribe subscribe sunsubscribe time \
-                            unsubscribe";
+                            session.call session.close session.list session.once session.open \
+                            session.renew session.watch shared.hello spublish ssubscribe subscribe \
+                            sunsubscribe time unsubscribe";
 
 /// The first user that is created.
 const ALICE: User = User(2);

@@ -73,7 +73,9 @@ impl Notices<'_> {
             let cause = match end {
                 _ if has_timed_out => "timeout",
                 HoldEnd::SessionExpired | HoldEnd::SessionClosed => end.name(),
-                _ => "cancelled",
+                HoldEnd::Released | HoldEnd::Expired | HoldEnd::Forced | HoldEnd::Overdue => {
+                    "cancelled"
+                }
             };
             let change = SessionChange::of(session, "withdrawn", &claim.owner, cause);
             self.state.events.stream(&change, false);
