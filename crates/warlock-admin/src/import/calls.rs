@@ -38,13 +38,12 @@ impl Calls {
             return Err(Failure::new(ErrorCode::FeatureNotEnabled, message));
         }
         let ttl = (2 * cluster.timeout().as_millis() + MARGIN_MS).to_string();
-        match cluster.call(&[b"SESSION.OPEN", ttl.as_bytes(), b"NAME", b"warlock-admin"])? {
-            Value::Integer(session) => Ok(Self { session: session.cast_unsigned(), serial: 0 }),
-            reply => {
-                super::marker::refuse_full(std::slice::from_ref(&reply))?;
-                Err(super::refusal("SESSION.OPEN", &String::from_utf8_lossy(bytes(&reply))))
-            }
+        let reply = cluster.call(&[b"SESSION.OPEN", ttl.as_bytes(), b"NAME", b"warlock-admin"])?;
+        if let Value::Integer(session) = reply {
+            return Ok(Self { session: session.cast_unsigned(), serial: 0 });
         }
+        super::marker::refuse_full(std::slice::from_ref(&reply))?;
+        Err(super::refusal("SESSION.OPEN", &String::from_utf8_lossy(bytes(&reply))))
     }
 
     pub(super) const fn session(&self) -> u64 {
@@ -76,13 +75,12 @@ impl Calls {
         }
         .split_off(first);
         let reply = queued.split_off(commands.count()).swap_remove(0);
-        let code = ErrorCode::of_reply(&String::from_utf8_lossy(bytes(&reply)));
-        Ok(match reply {
-            Value::Array(mut decided) => CallOutcome::Decided(decided.remove(0), queued),
-            _ if matches!(code, Some(ErrorCode::NoSession | ErrorCode::NoReply)) => {
-                CallOutcome::Forgotten
-            }
-            refusal => CallOutcome::Decided(refusal, queued),
+        if let Value::Array(mut decided) = reply {
+            return Ok(CallOutcome::Decided(decided.remove(0), queued));
+        }
+        Ok(match ErrorCode::of_reply(&String::from_utf8_lossy(bytes(&reply))) {
+            Some(ErrorCode::NoSession | ErrorCode::NoReply) => CallOutcome::Forgotten,
+            Some(_) | None => CallOutcome::Decided(reply, queued),
         })
     }
 

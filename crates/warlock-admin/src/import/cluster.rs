@@ -152,14 +152,9 @@ impl Cluster {
     /// The feature version in force, or 0 if the node is too old to tell.
     pub(super) fn feature_version(&mut self) -> Result<u32, Failure> {
         let hello = self.call(&[b"HELLO", b"2", b"IDENTIFY", LIBRARY])?;
-        let pairs = items(&hello).as_chunks().0.iter();
-        let mut versions = pairs.filter_map(|[name, value]| match value {
-            Value::Integer(number) if bytes(name) == b"feature_version" => {
-                u32::try_from(*number).ok()
-            }
-            _ => None,
-        });
-        Ok(versions.next().unwrap_or(0))
+        let mut pairs = items(&hello).as_chunks().0.iter();
+        let field = pairs.find(|[name, _]| bytes(name) == b"feature_version");
+        Ok(field.and_then(|[_, value]| value.as_integer()?.try_into().ok()).unwrap_or(0))
     }
 
     /// The user of the import.

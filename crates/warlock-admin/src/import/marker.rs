@@ -112,10 +112,11 @@ impl Marker {
 
     /// What the key holds now.
     pub(super) fn read(&self, cluster: &mut Cluster) -> Result<Value, Failure> {
-        match cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", &self.key]))?.remove(0) {
-            Value::Error(text) => Err(super::refusal("GET", &text)),
-            value => Ok(value),
+        let value = cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", &self.key]))?.remove(0);
+        if let Value::Error(text) = &value {
+            return Err(super::refusal("GET", text));
         }
+        Ok(value)
     }
 
     fn require_held(&self, cluster: &mut Cluster) -> Result<(), Failure> {

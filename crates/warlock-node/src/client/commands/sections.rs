@@ -70,7 +70,7 @@ impl<'r> Commit<'r> {
             let end = count.filter(|it| (1..=rest.len() - 2).contains(it)).ok_or(USAGE)? + 2;
             match rest.name() {
                 word if word.eq_ignore_ascii_case(b"WRITE") => {
-                    commit.writes.push(rest.part(2..end))
+                    commit.writes.push(rest.part(2..end));
                 }
                 word if word.eq_ignore_ascii_case(b"READ") => commit.reads.push(rest.part(2..end)),
                 _ => return Err(USAGE.into()),
@@ -97,7 +97,7 @@ impl<'r> Commit<'r> {
         let (mut transaction, mut refusal) = (Transaction::default(), Vec::new());
         match self.first_refusal(store) {
             Some((position, error)) => {
-                refusal = [&position.to_le_bytes(), error.as_bytes()].concat()
+                refusal = [&position.to_le_bytes(), error.as_bytes()].concat();
             }
             None => self.writes.iter().for_each(|write| transaction.push(database, write)),
         }

@@ -37,12 +37,23 @@ impl Prospect<'_> {
             let takes_any = state.settings.eviction.takes_any_key();
             self.area(if takes_any { Area::PresentKeys } else { Area::VolatileKeys });
         }
+        if self.may_compact_etcd(state) {
+            self.area(Area::Etcd);
+        }
         // Any batch may append to a feed, if only for a key that expires, or trim it.
         state.feeds.index.iter().flat_map(|it| it.all()).for_each(|(_, hash)| self.key(hash));
         if !state.clients.blocked.is_empty() {
             self.mark_served(state);
             self.mark_linked(state);
         }
+    }
+
+    /// Whether a batch may compact the history of etcd, which takes at most half of the memory that
+    /// the data leaves.
+    fn may_compact_etcd(&self, state: &State) -> bool {
+        let history = state.etcd.counts.history_bytes;
+        let bytes = (state.stats.used_bytes + history).saturating_add(self.growth);
+        history > 0 && state.memory_max.is_some_and(|most| bytes >= most)
     }
 
     /// Whether the end of a batch may evict keys that the master has not named.

@@ -181,16 +181,39 @@ fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> 
             return refuse(USAGE);
         }
     }
+    let blocks = matches!(waiting, Some(Waiting::Block(_)));
+    if hold_ms.is_some() && (session.is_none() || ttl_ms.is_some() || blocks) {
+        return refuse("ERR HOLD needs SESSION, and cannot be combined with PX or BLOCK");
+    }
+    check_request(&names, owner, channel, ttl_ms.is_some() || session.is_some())?;
+    names.sort_unstable();
+    names.dedup();
+    let claim = Claim {
+        owner: Word::from_slice(owner),
+        names: names.into_iter().map(Word::from_slice).collect(),
+        permits: permits.unwrap_or(1),
+        ttl_ms: ttl_ms.or(hold_ms),
+        session,
+        channel: channel.map(<[u8]>::to_vec),
+        since_ms: 0,
+        deadline_ms: None,
+        missing: None,
+        client: None,
+        user: User::ANONYMOUS,
+        has_longest_hold: hold_ms.is_some(),
+    };
+    Ok((claim, waiting.unwrap_or(Waiting::None)))
+}
+
+/// Checks the arguments of `LOCK.ACQUIRE` against their limits.
+#[inline]
+fn check_request(names: &[&[u8]], owner: &[u8], channel: Option<&[u8]>, has_ttl: bool) -> Outcome {
     let is_option =
         |name: &&[u8]| OPTIONS.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(name));
-    let refusal = if names[1..].iter().any(is_option) {
+    refuse(if names[1..].iter().any(is_option) {
         "ERR an option behind ALSO would be the name of a lock: put all options before ALSO"
             .to_owned()
-    } else if hold_ms.is_some()
-        && (session.is_none() || ttl_ms.is_some() || matches!(waiting, Some(Waiting::Block(_))))
-    {
-        "ERR HOLD needs SESSION, and cannot be combined with PX or BLOCK".to_owned()
-    } else if ttl_ms.is_none() && session.is_none() {
+    } else if !has_ttl {
         "ERR a lock needs a time to live: add PX milliseconds or SESSION id".to_owned()
     } else if !(1..=OWNER_MAX).contains(&owner.len()) || !owner.iter().all(u8::is_ascii_graphic) {
         format!("ERR an owner has 1 to {OWNER_MAX} printable characters, and no spaces")
@@ -199,25 +222,8 @@ fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> 
     } else if names.iter().chain(&channel).any(|name| name.len() > LOCK_NAME_MAX) {
         format!("ERR the name of a lock, or of its channel, has at most {LOCK_NAME_MAX} bytes")
     } else {
-        names.sort_unstable();
-        names.dedup();
-        let claim = Claim {
-            owner: Word::from_slice(owner),
-            names: names.into_iter().map(Word::from_slice).collect(),
-            permits: permits.unwrap_or(1),
-            ttl_ms: ttl_ms.or(hold_ms),
-            session,
-            channel: channel.map(<[u8]>::to_vec),
-            since_ms: 0,
-            deadline_ms: None,
-            missing: None,
-            client: None,
-            user: User::ANONYMOUS,
-            has_longest_hold: hold_ms.is_some(),
-        };
-        return Ok((claim, waiting.unwrap_or(Waiting::None)));
-    };
-    refuse(refusal)
+        return Ok(());
+    })
 }
 
 fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {

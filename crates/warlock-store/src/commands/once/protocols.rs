@@ -19,7 +19,7 @@ pub(super) fn write(kept: &[u8], call: Call<'_>, reply: &mut ReplyWriter<'_>) {
     match (reply.protocol(), call.kind) {
         (Protocol::Resp3, _) => copy(kept, Nulls::Strings, reply),
         (Protocol::Resp2, CallKind::Read | CallKind::Write) => {
-            flatten(kept, call.commands[0].1, reply)
+            flatten(kept, call.commands[0].1, reply);
         }
         (Protocol::Resp2, CallKind::Transaction) => flatten_all(kept, call, reply),
         (Protocol::Resp2, CallKind::Commit) => {
