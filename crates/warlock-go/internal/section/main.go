@@ -1,5 +1,7 @@
 // Command section is the driver of the benchmark's case "section" for Go.
 // docs/internals/benchmarks.md has the protocol.
+//
+//	section warlock|socket HOST:PORT TASKS LOCKS
 package main
 
 import (
@@ -14,41 +16,51 @@ import (
 	"warlock.example/warlock"
 )
 
+// A way returns the function that runs one section of a task.
+type way func(lock, counter string) func()
+
 func main() {
-	ctx := context.Background()
-	clients := make([]*warlock.Client, must(strconv.Atoi(os.Args[3])))
-	for index := range clients {
-		clients[index] = must(warlock.Connect(ctx, os.Args[2:3], warlock.WithTTL(30*time.Second)))
+	ways := map[string]func(address string) way{"warlock": throughLibrary, "socket": throughSockets}
+	if len(os.Args) != 5 || ways[os.Args[1]] == nil {
+		log.Fatal("usage: section warlock|socket HOST:PORT TASKS LOCKS")
+	}
+	newTask, locks := ways[os.Args[1]](os.Args[2]), must(strconv.Atoi(os.Args[4]))
+	tasks := make([]func(), must(strconv.Atoi(os.Args[3])))
+	for index := range tasks {
+		number := strconv.Itoa(index % locks)
+		tasks[index] = newTask("lock:"+number, "counter:"+number)
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		end := time.Now().Add(must(time.ParseDuration(lines.Text() + "ms")))
 		counts := make(chan int)
-		for _, client := range clients {
-			go func(client *warlock.Client) { counts <- must(count(ctx, client, end)) }(client)
+		for _, section := range tasks {
+			go func(section func()) { counts <- repeat(section, end) }(section)
 		}
 		sum := 0
-		for range clients {
+		for range tasks {
 			sum += <-counts
 		}
 		fmt.Println(sum)
 	}
 }
 
-func count(ctx context.Context, client *warlock.Client, end time.Time) (sections int, err error) {
-	for ; err == nil && time.Now().Before(end); sections++ {
-		err = client.WithSection(ctx, "lock", increment)
+func repeat(section func(), end time.Time) (count int) {
+	for ; count == 0 || time.Now().Before(end); count++ {
+		section()
 	}
-	return sections, err
+	return count
 }
 
-func increment(ctx context.Context, section *warlock.Section) error {
-	reply, err := section.Read(ctx, "GET", "counter")
-	if err != nil {
-		return err
+func throughLibrary(address string) way {
+	ctx := context.Background()
+	client := must(warlock.Connect(ctx, []string{address}, warlock.WithTTL(30*time.Second)))
+	return func(lock, counter string) func() {
+		increment := func(ctx context.Context, section *warlock.Section) error {
+			value := must(must(section.Read(ctx, "GET", counter)).Int())
+			return section.Write("SET", counter, value+1)
+		}
+		return func() { must(0, client.WithSection(ctx, lock, increment)) }
 	}
-	// The harness checks the sum, so a value that is no number shows there.
-	counter, _ := reply.Int()
-	return section.Write("SET", "counter", counter+1)
 }
 
 func must[T any](value T, err error) T {

@@ -1,31 +1,57 @@
 package warlock;
 
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Scanner;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 
-/** The driver of the benchmark's case "section". docs/internals/benchmarks.md has the protocol. */
+/**
+ * The driver of the benchmark's case "section". docs/internals/benchmarks.md has the protocol. The
+ * arguments are warlock|socket HOST:PORT TASKS LOCKS.
+ */
 final class SectionDriver {
+    private static final Duration WAIT = Duration.ofMinutes(1);
+
+    /** Runs one section of a task. */
+    interface Task {
+        void run() throws IOException, InterruptedException;
+    }
+
+    private interface Way {
+        Task newTask(String lock, String counter) throws IOException;
+    }
+
     private SectionDriver() {}
 
     public static void main(String[] arguments) throws Exception {
-        List<Warlock> clients = new ArrayList<>();
-        while (clients.size() < Integer.parseInt(arguments[2])) {
-            clients.add(Warlock.builder(arguments[1]).ttl(Duration.ofSeconds(30)).connect());
+        Way way = switch (arguments[0]) {
+            case "warlock" -> throughLibrary(arguments[1]);
+            case "socket" -> throughSockets(arguments[1]);
+            default -> throw new IllegalArgumentException("the way is warlock or socket");
+        };
+        List<Task> tasks = new ArrayList<>();
+        while (tasks.size() < Integer.parseInt(arguments[2])) {
+            int number = tasks.size() % Integer.parseInt(arguments[3]);
+            tasks.add(way.newTask("lock:" + number, "counter:" + number));
         }
-        ExecutorService threads = Executors.newFixedThreadPool(clients.size());
-        try (Scanner lines = new Scanner(System.in)) {
-            while (lines.hasNextLong()) {
-                long end = System.nanoTime() + lines.nextLong() * 1_000_000;
-                List<Callable<Integer>> tasks = new ArrayList<>();
-                clients.forEach(client -> tasks.add(() -> count(client, end)));
+        ExecutorService threads = Executors.newFixedThreadPool(tasks.size());
+        var lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        try {
+            for (String line; (line = lines.readLine()) != null; ) {
+                long end = System.nanoTime() + Long.parseLong(line) * 1_000_000;
+                List<Callable<Integer>> counts = new ArrayList<>();
+                for (Task task : tasks) {
+                    counts.add(() -> repeat(task, end));
+                }
                 int sum = 0;
-                for (Future<Integer> count : threads.invokeAll(tasks)) {
+                for (Future<Integer> count : threads.invokeAll(counts)) {
                     sum += count.get();
                 }
                 System.out.println(sum);
@@ -35,14 +61,33 @@ final class SectionDriver {
         }
     }
 
-    private static int count(Warlock client, long end) throws InterruptedException {
+    /** An error ends the program at once, because other tasks may wait for this one's lock. */
+    private static int repeat(Task task, long end) {
         int sections = 0;
-        for (; System.nanoTime() - end < 0; sections++) {
-            client.lock("lock").section(Duration.ofMinutes(1), section -> {
-                section.write("SET", "counter", section.read("GET", "counter").toLong() + 1);
-                return null;
-            });
+        try {
+            for (; sections == 0 || System.nanoTime() - end < 0; sections++) {
+                task.run();
+            }
+        } catch (IOException | InterruptedException | RuntimeException error) {
+            error.printStackTrace();
+            System.exit(1);
         }
         return sections;
+    }
+
+    private static Way throughLibrary(String address) throws InterruptedException {
+        Warlock client = Warlock.builder(address).ttl(Duration.ofSeconds(30)).connect();
+        return (lock, counter) -> () -> client.lock(lock).section(WAIT, section -> {
+            section.write("SET", counter, section.read("GET", counter).toLong() + 1);
+            return null;
+        });
+    }
+
+    private static Way throughSockets(String address) throws IOException {
+        String session = new PlainSocket(address).add("SESSION.OPEN", "3600000").exchange();
+        return (lock, counter) -> {
+            PlainSocket socket = new PlainSocket(address);
+            return () -> socket.increment(session, lock, counter);
+        };
     }
 }
