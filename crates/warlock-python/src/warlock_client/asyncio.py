@@ -26,10 +26,11 @@ from redis.commands.core import (
 from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
+from ._core.codec import Call
 from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.lease import Loss
-from ._core.lock import BaseHeldLock, BaseLock, finished
+from ._core.lock import BaseHeldLock, BaseLock, acquire, finished
 from ._core.login import redis_options
 from ._core.native import caller
 from ._core.on_behalf import OnBehalf, calling_task
@@ -92,9 +93,7 @@ class Warlock(BaseWarlock):
             reentrant: A thread or task that holds this lock gets it again at once.
             max_hold: Seconds after the grant at which `lost` is set. The lock is then released.
         """
-        return Lock(
-            self._client, Terms.of([name, *also], wait, shared, permits, reentrant, max_hold)
-        )
+        return Lock(self._client, Terms(name, also, wait, max_hold, permits, shared, reentrant))
 
     @contextlib.asynccontextmanager
     async def section(
@@ -110,10 +109,17 @@ class Warlock(BaseWarlock):
         If the block raises or a write fails, nothing is written. The arguments are those of
         `lock`.
         """
-        async with self.lock(name, *also, wait=wait, permits=permits, max_hold=max_hold) as held:
+        terms = Terms(name, also, wait, max_hold, permits)
+        held = await acquire(self._client, terms, HeldLock, caller())
+        try:
             section = Section(held)
             yield section
             await section._finish()
+        except BaseException as error:
+            await held._release(error)
+            raise
+        finally:
+            held._abandon()
 
     def election(self, name: Text) -> Election:
         """The election of this name. Nothing is sent yet."""
@@ -247,7 +253,7 @@ class Guarded(BaseGuarded, Commands):
     """Commands under the token of a lock. After its loss they raise `LockLost`."""
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
-        return await self._execute(self._codec.call(args, options))
+        return await self._execute(Call(self._codec, args, options))
 
     def pipeline(self, transaction: bool = True) -> Pipeline:
         """Collects commands. They run as one transaction, also if that is not asked for."""
@@ -283,12 +289,8 @@ class Pipeline(BasePipeline, Commands):
         return await self._execute_all(raise_on_error, release)
 
 
-class Section(BaseSection, Commands):
+class Section(BaseSection[HeldLock], Commands):
     """redis-py's commands under a lock. Reads are executed at once, and writes are collected."""
-
-    def __init__(self, held: HeldLock) -> None:
-        super().__init__(held._contender)
-        self._held = held
 
     @property
     def lost(self) -> LossEvent:
@@ -296,7 +298,7 @@ class Section(BaseSection, Commands):
         return self._held.lost
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
-        call = self._codec.call(args, options)
+        call = Call(self._codec, args, options)
         return self._read(call) if self._is_read(call) else self._write(call)
 
     async def script_load(self, script: Any) -> Any:

@@ -29,10 +29,6 @@ def flag(what: str, value: bool) -> bool:
     return value
 
 
-def longest_hold(value: float | None) -> float:
-    return math.inf if value is None else seconds("max_hold", value, 0.001)
-
-
 def integer(what: str, value: int, least: int, most: int) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
         raise TypeError(f"{what} must be an int, not {value!r}")
@@ -48,7 +44,7 @@ def text(what: str, value: Text) -> bytes:
 
 
 def lock_name(value: Text) -> bytes:
-    name = text("each name of a lock", value)
+    name = value.encode() if type(value) is str else text("each name of a lock", value)
     if not 1 <= len(name) <= NAME_BYTES_MAX:
         raise ValueError(f"the name of a lock has 1 to {NAME_BYTES_MAX} bytes, not {len(name)}")
     return name

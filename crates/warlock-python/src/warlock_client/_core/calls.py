@@ -4,15 +4,14 @@ Each call has a serial of the session, and names the lowest serial for which a c
 The cluster refuses all below it, so a call that was given up cannot take effect later.
 """
 
-from collections.abc import Callable, Sequence
 from typing import Any
 
 from redis import RedisError
 
 from ..errors import OutcomeUnknown, Unavailable
-from .cluster import Cluster
+from .cluster import Batch, Cluster
 from .native import Mutex, now
-from .resp import Command, ErrorReply
+from .resp import ErrorReply, Words, pack
 from .retry import Retry
 from .runtime import Runtime, Signal
 
@@ -32,23 +31,30 @@ class Calls:
         with self._mutex:
             return next(iter(self._pending), self._next)
 
-    async def call(self, runtime: Runtime, build: Callable[[int, int], Sequence[Command]]) -> Any:
-        """Sends what `build` makes of a serial and the lowest one.
+    async def call(self, runtime: Runtime, head: Words, tail: Words, before: Words = ()) -> Any:
+        """Sends a command with a serial and the lowest one between `head` and `tail`.
 
-        Returns the array of a decided call, or the error of one that was not executed.
+        `before` has the packed commands of a transaction that this command ends. Returns the array
+        of a decided call, or the error of one that was not executed.
         """
-        retry, serial, is_decided = self._cluster.retry(), 0, False
+        cluster, pending = self._cluster, self._pending
+        retry, serial, is_decided = Retry(now() + cluster.timeout), 0, False
         try:
             with self._mutex:
                 serial, self._next = self._next, self._next + 1
-                self._pending[serial] = retry
-                lowest = next(iter(self._pending))
+                pending[serial] = retry
+                lowest = next(iter(pending))
             # A late attempt of a call that was given up must not overtake this one.
-            if lowest <= (floor := max(min(self.unknown, serial - 1), serial - WINDOW)):
+            if lowest < serial and lowest <= (
+                floor := max(min(self.unknown, serial - 1), serial - WINDOW)
+            ):
                 await self.await_lowest_above(runtime, floor, retry.deadline)
                 lowest = min(self.lowest(), serial)
+            request, batch = pack((*head, b"%d" % serial, b"%d" % lowest, *tail)), None
+            if before:
+                request, batch = b"".join((*before, request)), Batch(len(before) + 1)
             try:
-                reply = await self._cluster.send(runtime, build(serial, lowest), retry)
+                reply = await cluster.send(runtime, request, retry, batch)
             except RedisError as error:
                 if retry.is_unknown:
                     raise OutcomeUnknown(f"the command may have been executed: {error}") from error

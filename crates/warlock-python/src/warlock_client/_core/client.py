@@ -66,6 +66,12 @@ class Client:
         self.check_open()
         return self._process().cluster
 
+    def latest_session(self) -> Session | None:
+        """The session that this process has opened last. It may be lost."""
+        process = self._processes.get(os.getpid())
+        session = process.session if process else None
+        return session if session and session.is_open and not self.is_closed else None
+
     async def session(self, deadline: float = math.inf, *, keep: bool = False) -> Session:
         """The session of this process. One that is lost is replaced.
 

@@ -4,10 +4,10 @@ import os
 import weakref
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..errors import Rejected
-from .channel import REQUEST_BYTES_MAX, Channel, Exchange, Interrupted, new_channel
+from .channel import REQUEST_BYTES_MAX, WITHDRAWN, Channel, Exchange, Interrupted, new_channel
 from .connection import Connection, silence
 from .connector import FAILURES, Connector, hello
 from .login import Logins, Node
@@ -21,7 +21,7 @@ from .runtime import TURNS_MAX, Runtime
 NOT_SERVED = ("CLUSTERDOWN", "LOADING", "TRYAGAIN")
 # Seconds between two requests for the list of nodes.
 DISCOVERY_INTERVAL = 2.0
-DISCOVERY = encode([hello(2)])
+DISCOVERY = encode(hello(2))
 # Seconds of silence after which a connection is checked before it is used, and after which it is
 # replaced, because a firewall may have forgotten it.
 IDLE_UNCHECKED, IDLE_MAX = 0.01, 60.0
@@ -42,6 +42,14 @@ def first_error_or_all(replies: list[Any]) -> Any:
     return next(filter(is_error, replies), replies)
 
 
+class Batch(NamedTuple):
+    """Describes a request that needs a connection to itself."""
+
+    length: int = 1  # The number of its commands.
+    blocks: float = 0  # The seconds for which it may wait in a node.
+    combine: Callable[[list[Any]], Any] = transaction_outcome  # Makes one reply of all.
+
+
 class Cluster:
     """The connections of one process, except that of its session's stream.
 
@@ -59,54 +67,68 @@ class Cluster:
         self._channels: weakref.WeakKeyDictionary[object, Channel] = weakref.WeakKeyDictionary()
         self._idle: list[Connection] = []
         self._mutex, self._pid = Mutex(), os.getpid()
-        self._discovered_at = now()
+        self._discovery_at = now() + DISCOVERY_INTERVAL
         self._is_closed = False
 
     def retry(self, timeout: float | None = None) -> Retry:
         """For a request that is repeated for so many seconds, or for the client's timeout."""
-        return Retry(now() + (self.timeout if timeout is None else timeout), self.attempt_timeout)
+        return Retry(now() + (self.timeout if timeout is None else timeout))
 
     async def query(self, runtime: Runtime, *command: bytes | str | int) -> Any:
         """The reply to one command. An error reply is raised."""
-        return checked(await self.send(runtime, [command]))
+        return checked(await self.send(runtime, encode(command), self.retry()))
 
     async def query_all(self, runtime: Runtime, commands: Sequence[Command]) -> list[Any]:
         """The replies to commands that are sent together. An error reply is raised."""
         if len(commands) == 1:
             return [await self.query(runtime, *commands[0])]
-        replies = await self.send(runtime, commands, combine=first_error_or_all)
-        return list(checked(replies))
+        request, batch = encode(*commands), Batch(len(commands), combine=first_error_or_all)
+        return list(checked(await self.send(runtime, request, self.retry(), batch)))
 
     async def send(
         self,
         runtime: Runtime,
-        commands: Sequence[Command] | Callable[[], Sequence[Command]],
-        retry: Retry | None = None,
-        *,
-        blocks: float = 0,
-        combine: Callable[[list[Any]], Any] = transaction_outcome,
+        source: bytes | Callable[[], bytes],
+        retry: Retry,
+        batch: Batch | None = None,
     ) -> Any:
-        """Repeats one command or transaction until it has a reply, which may be an error.
+        """Repeats one command or batch until it has a reply, which may be an error.
 
-        A function gives the commands anew for each attempt. `blocks` is the number of seconds for
-        which the command may wait in a node. `combine` makes one reply of several.
+        A function gives the request anew for each attempt.
         """
-        retry = retry or self.retry(self.timeout + blocks)
         while True:
-            if os.getpid() != self._pid:
-                raise Rejected("this call was begun by the parent process")
-            node = self.members.current
-            batch = commands() if callable(commands) else commands
-            request = encode(batch)
+            node, was_unknown = self.members.current, retry.is_unknown
+            request = source if isinstance(source, bytes) else source()
+            channel = exchange = None
             try:
-                if blocks or len(batch) > 1 or len(request) > REQUEST_BYTES_MAX:
-                    async with nullcontext() if blocks else runtime.turn():
-                        return await self._send_alone(
-                            runtime, node, retry, request, len(batch), blocks, combine
-                        )
-                return await self._send_shared(runtime, node, retry, request)
+                if batch or len(request) > REQUEST_BYTES_MAX:
+                    return await self._send_alone(runtime, node, retry, request, batch or Batch())
+                scheduler, time = runtime.scheduler(), now()
+                known = self._channels.get(scheduler)
+                if not (known and self._is_usable(known, node, time)):
+                    known, time = await self._open_channel(runtime, node, retry), now()
+                channel, timeout = known, retry.timeout(self.attempt_timeout)
+                if time > self._discovery_at:
+                    self._discovery_at = time + DISCOVERY_INTERVAL
+                    asked = Exchange(DISCOVERY, time, retry.deadline)
+                    self.connector.admit(node, await channel.exchange(scheduler, timeout, asked))
+                    time = now()
+                exchange, retry.is_unknown = Exchange(request, time, retry.deadline), True
+                reply = await channel.exchange(scheduler, timeout, exchange)
+                if type(reply) is ErrorReply:
+                    return served(reply, retry, was_unknown)
+                retry.is_unknown = was_unknown
+                return reply
             except FAILURES as failure:
+                self._check_process()
+                if channel:
+                    self._blame(channel.connection, failure)
                 retry.note(self.members, node, failure)
+            finally:
+                if exchange and exchange.reply is WITHDRAWN:
+                    retry.is_unknown = was_unknown
+                if self._is_closed and channel:
+                    channel.retire()
             await retry.pause(runtime, self.connector)
 
     def close(self) -> None:
@@ -120,42 +142,24 @@ class Cluster:
             while True:
                 self._idle.pop().close()
 
-    async def _send_shared(self, runtime: Runtime, node: Node, retry: Retry, request: bytes) -> Any:
-        channel = self._channels.get(runtime.scheduler())
-        if not (channel and self._is_usable(channel, node)):
-            channel = await self._open_channel(runtime, node, retry)
-        assert channel.connection
-        timeout, was_unknown = retry.timeout(), retry.is_unknown
-        exchange = Exchange(request, retry.deadline)
-        try:
-            if self._is_discovery_due():
-                discovery = Exchange(DISCOVERY, retry.deadline)
-                self.connector.admit(node, await channel.exchange(runtime, timeout, discovery))
-            retry.is_unknown = True
-            return served(await channel.exchange(runtime, timeout, exchange), retry, was_unknown)
-        except FAILURES as failure:
-            self._blame(channel.connection, failure)
-            raise
-        finally:
-            if exchange.is_withdrawn:
-                retry.is_unknown = was_unknown
-            if self._is_closed:
-                channel.retire()
-
-    def _is_usable(self, channel: Channel, node: Node) -> bool:
-        if not (connection := channel.connection) or not self.members.leads_to(connection, node):
+    def _is_usable(self, channel: Channel, node: Node, time: float) -> bool:
+        if not (channel.is_started and self.members.leads_to(channel.connection, node)):
             return False
-        if (idle := now() - connection.heard_at) > IDLE_UNCHECKED:
+        if (idle := time - channel.connection.heard_at) > IDLE_UNCHECKED:
             channel.check()  # A request to a closed connection would have an unknown outcome.
         return not channel.failure and idle < IDLE_MAX
 
     async def _open_channel(self, runtime: Runtime, node: Node, retry: Retry) -> Channel:
         """Of the callers that need a new channel, one connects for all."""
-        scheduler, own, timeout = runtime.scheduler(), new_channel(runtime), retry.timeout()
+        self._check_process()
+        scheduler, timeout = runtime.scheduler(), retry.timeout(self.attempt_timeout)
+        own = new_channel(scheduler)
         try:
             with self._mutex:
                 channel = self._channels.get(scheduler)
-                if not channel or not (channel.is_opening() or self._is_usable(channel, node)):
+                if not channel or not (
+                    channel.is_opening() or self._is_usable(channel, node, now())
+                ):
                     if channel:
                         channel.retire()
                     channel = self._channels[scheduler] = own
@@ -170,37 +174,46 @@ class Cluster:
             raise silence(timeout)
         if channel.failure and node == self.members.current:
             raise type(channel.failure)(*channel.failure.args)
-        if channel.failure or not channel.connection or channel.connection.node != node:
+        if channel.failure or channel.connection.node != node:
             raise Interrupted(str(channel.failure or "another node serves by now"))
         return channel
 
     async def _send_alone(
+        self, runtime: Runtime, node: Node, retry: Retry, request: bytes, batch: Batch
+    ) -> Any:
+        async with nullcontext() if batch.blocks else runtime.turn():
+            self._check_process()
+            timeout = retry.timeout(self.attempt_timeout)
+            connection = self._take_idle(node) or await self.connector.connect(
+                runtime, node, timeout, retry.deadline
+            )
+            return await self._exchange_alone(runtime, connection, timeout, retry, request, batch)
+
+    async def _exchange_alone(
         self,
         runtime: Runtime,
-        node: Node,
+        connection: Connection,
+        timeout: float,
         retry: Retry,
         request: bytes,
-        count: int,
-        blocks: float,
-        combine: Callable[[list[Any]], Any],
+        batch: Batch,
     ) -> Any:
-        timeout, was_unknown = retry.timeout(), retry.is_unknown
-        connection = self._take_idle(node)
-        connection = connection or await self.connector.connect(
-            runtime, node, timeout, retry.deadline
-        )
+        was_unknown = retry.is_unknown
         try:
-            if self._is_discovery_due():
+            if (time := now()) > self._discovery_at:
+                self._discovery_at = time + DISCOVERY_INTERVAL
                 [answer] = await connection.exchange(runtime, timeout, DISCOVERY, 1)
-                self.connector.admit(node, answer)
+                self.connector.admit(connection.node, answer)
             retry.is_unknown = True
-            replies = await connection.exchange(runtime, timeout + blocks, request, count)
-            reply = served(combine(replies), retry, was_unknown)
+            replies = await connection.exchange(
+                runtime, timeout + batch.blocks, request, batch.length
+            )
+            reply = served(batch.combine(replies), retry, was_unknown)
         except BaseException as error:
             connection.close()
             self._blame(connection, error)
             raise
-        may_be_in_transaction = count > 1 and is_error(reply)
+        may_be_in_transaction = batch.length > 1 and is_error(reply)
         if self._is_closed or may_be_in_transaction or len(self._idle) > TURNS_MAX:
             connection.close()
         else:
@@ -216,10 +229,9 @@ class Cluster:
                 idle.close()
         return None
 
-    def _is_discovery_due(self) -> bool:
-        if is_due := (time := now()) > self._discovered_at + DISCOVERY_INTERVAL:
-            self._discovered_at = time
-        return is_due
+    def _check_process(self) -> None:
+        if os.getpid() != self._pid:
+            raise Rejected("this call was begun by the parent process")
 
     def _blame(self, connection: Connection, error: BaseException) -> None:
         is_fault = isinstance(error, FAILURES) and not isinstance(error, Interrupted)

@@ -3,7 +3,8 @@
 import math
 import numbers
 from decimal import Decimal
-from typing import Any, NamedTuple
+from functools import lru_cache
+from typing import Any
 
 import redis
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
@@ -15,12 +16,21 @@ EXPONENT_MAX = 4000
 INTERNAL_OPTIONS = (NEVER_DECODE, EMPTY_RESPONSE, "keys")
 
 
-class Call(NamedTuple):
+class Call:
     """What a command method of redis-py asks for."""
 
-    name: str
-    arguments: list[bytes]  # The first is the name of the command.
-    options: dict[str, Any]
+    __slots__ = ("arguments", "name", "options", "verb")
+
+    def __init__(self, codec: "Codec", args: tuple[Any, ...], options: dict[str, Any]) -> None:
+        # The arguments begin with the name of the command, and `verb` is the first in lower case.
+        self.arguments, self.options = [*map(codec.encode, args)], options
+        self.name, self.verb, self.arguments[:1] = spellings(self.arguments[0])
+
+
+@lru_cache(maxsize=1024)
+def spellings(name: bytes) -> tuple[str, bytes, list[bytes]]:
+    words = name.split()
+    return name.decode().upper(), words[0].lower(), words
 
 
 def plain_digits(number: numbers.Real | Decimal) -> bytes:
@@ -42,6 +52,7 @@ class Codec:
         # This client never connects.
         self.model: Any = redis.Redis(protocol=2, decode_responses=decode_responses)
         self.encoder: Any = self.model.get_encoder()
+        self._decodes, self._callbacks = decode_responses, dict(self.model.response_callbacks)
 
     def encode(self, value: Any) -> bytes:
         if type(value) is str:
@@ -57,17 +68,13 @@ class Codec:
             return [self.decode(item) for item in reply]
         return reply.exception() if isinstance(reply, ErrorReply) else self.encoder.decode(reply)
 
-    def call(self, args: tuple[Any, ...], options: dict[str, Any]) -> Call:
-        name, *rest = map(self.encode, args)
-        return Call(name.decode().upper(), [*name.split(), *rest], options)
-
     def result(self, call: Call, reply: Any) -> Any:
         """What redis-py returns for this reply, or the exception that it raises."""
-        if isinstance(reply, ErrorReply):
+        if type(reply) is ErrorReply:
             return call.options.get(EMPTY_RESPONSE, reply.exception())
-        if NEVER_DECODE not in call.options:
-            reply = self.decode(reply)
-        if not (callback := self.model.response_callbacks.get(call.name)):
+        if type(reply) is list or self._decodes:
+            reply = reply if NEVER_DECODE in call.options else self.decode(reply)
+        if not (callback := self._callbacks.get(call.name)):
             return reply
         options = {name: it for name, it in call.options.items() if name not in INTERNAL_OPTIONS}
         return callback(reply, **options)

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from ..errors import Rejected
 from .login import Node
-from .native import Mutex, now
+from .native import FORKS, Mutex, now
 from .resp import Parser, Push
 from .runtime import Runtime
 
@@ -37,7 +37,7 @@ class Connection:
         self.opened_at = self.heard_at = now()
         self.pushes: deque[Push] = deque()
         self.output: bytes | memoryview = b""  # What the socket has not taken yet.
-        self._pid = os.getpid()
+        self._pid, self._forks = os.getpid(), len(FORKS)
         self._parser = Parser()
         self._tls: ssl.SSLObject | None = None
         self._tls_mutex = Mutex()
@@ -71,7 +71,8 @@ class Connection:
             self.output = self._tls_output.read()
             await self._drain(runtime, timeout)
             await self._wait(runtime, timeout, write=False)
-            self._tls_input.write(self._read())
+            with suppress(BlockingIOError):
+                self._tls_input.write(self._read())
 
     async def exchange(
         self, runtime: Runtime, timeout: float, request: bytes, count: int
@@ -82,29 +83,34 @@ class Connection:
         replies: list[Any] = []
         while len(replies) < count:
             await self._wait(runtime, timeout, write=False)
-            replies += self.receive()
+            replies += self.receive_replies()
         return replies
 
-    def send(self, request: bytes = b"") -> None:
+    def send(self, data: bytes | memoryview = b"") -> None:
         """Sends as much as the socket takes, and leaves the rest in `output`."""
-        self._check_process()
-        if self._tls and request:
+        if len(FORKS) != self._forks:
+            raise inherited()
+        if self._tls and data:
             with self._tls_mutex:
-                rest = memoryview(request)
+                rest = memoryview(data)
                 while rest:
                     rest = rest[self._tls.write(rest) :]
-                request = self._tls_output.read()
-        data = bytes(self.output) + request if request else self.output
+                data = self._tls_output.read()
+        if self.output:
+            data, self.output = bytes(self.output) + data if data else self.output, b""
         try:
-            sent = self._socket.send(data)
+            if data and (sent := self._socket.send(data)) < len(data):
+                self.output = memoryview(data)[sent:]
         except BlockingIOError:
-            sent = 0
-        self.output = memoryview(data)[sent:] if sent < len(data) else b""
+            self.output = data
 
     def receive(self) -> list[Any]:
-        """The replies that have arrived, without waiting. Pushes go to `pushes`."""
-        data = self._read()
-        if self._tls and data:
+        """The replies and pushes that have arrived, without waiting."""
+        try:
+            data = self._read()
+        except BlockingIOError:
+            return []
+        if self._tls:
             plain = []
             # All whole records are taken, so no input is left where a poll would miss it.
             with self._tls_mutex, suppress(ssl.SSLWantReadError):
@@ -113,14 +119,17 @@ class Connection:
                     plain.append(record)
             data = b"".join(plain)
         try:
-            replies = self._parser.feed(data)
+            return self._parser.feed(data)
         except ValueError:
             text = f"{self.node} does not speak the Redis protocol: use the client port"
             raise Rejected(text) from None
-        if Push not in map(type, replies):
-            return replies
-        self.pushes.extend(it for it in replies if type(it) is Push)
-        return [it for it in replies if type(it) is not Push]
+
+    def receive_replies(self) -> list[Any]:
+        """As `receive`, but pushes go to `pushes`."""
+        replies: list[Any] = []
+        for message in self.receive():
+            (self.pushes if type(message) is Push else replies).append(message)
+        return replies
 
     def close(self) -> None:
         """Closes the socket. Nobody else may use the connection."""
@@ -133,12 +142,9 @@ class Connection:
                 self._socket.shutdown(socket.SHUT_RDWR)
 
     def _read(self) -> bytes:
-        self._check_process()
-        try:
-            data = self._socket.recv(CHUNK_BYTES)
-        except BlockingIOError:
-            return b""
-        if not data:
+        if len(FORKS) != self._forks:
+            raise inherited()
+        if not (data := self._socket.recv(CHUNK_BYTES)):
             raise ConnectionResetError("it closed the connection")
         self.heard_at = now()
         return data
@@ -152,10 +158,10 @@ class Connection:
         if not await runtime.ready(self.descriptor, timeout, write=write):
             raise silence(timeout)
 
-    def _check_process(self) -> None:
-        # A greenlet that waited during a fork runs on in the child.
-        if os.getpid() != self._pid:
-            raise ConnectionError("the connection belongs to the parent process")
+
+def inherited() -> ConnectionError:
+    """A greenlet that waited during a fork runs on in the child."""
+    return ConnectionError("the connection belongs to the parent process")
 
 
 def silence(seconds: float) -> TimeoutError:

@@ -95,7 +95,7 @@ class Connector:
         commands: list[Command] = [(*hello(protocol), *auth, "SETNAME", self._name)]
         if login.db:
             commands.append(("SELECT", login.db))
-        replies = await connection.exchange(runtime, timeout, encode(commands), len(commands))
+        replies = await connection.exchange(runtime, timeout, encode(*commands), len(commands))
         for reply in filter(is_error, replies):
             if reply.code == "NOAUTH":
                 raise AuthenticationError(f"{node} needs a username and password, or credentials")
@@ -115,6 +115,6 @@ class Connector:
 async def stays_open(runtime: Runtime, timeout: float, connection: Connection) -> bool:
     """A node with too many clients also replies ERR, but then closes the connection."""
     try:
-        return bool(await connection.exchange(runtime, timeout, encode([["PING"]]), 1))
+        return bool(await connection.exchange(runtime, timeout, encode(["PING"]), 1))
     except OSError:
         return False

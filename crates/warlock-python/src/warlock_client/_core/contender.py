@@ -2,6 +2,7 @@
 
 import math
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from redis import RedisError
@@ -10,8 +11,9 @@ from redis.exceptions import NoPermissionError
 from ..errors import LockLost, LockTimeout, Unavailable
 from .client import Client
 from .native import log, now
-from .requests import CAUSES, Grant, Leftover, Request
-from .resp import Command, checked, is_error, pairs
+from .requests import CAUSES, Leftover, Request
+from .resp import Words, checked, encode, is_error, pack, pairs
+from .retry import Retry
 from .session import Session
 from .terms import Terms
 
@@ -28,25 +30,40 @@ class Contender:
 
     session: Session
     request: Request
-    token = 0
+    fence: tuple[bytes, bytes]  # The name and the token, as words of a command.
 
-    def __init__(self, client: Client, terms: Terms, *, is_own_rival: bool) -> None:
-        self.client, self.terms = client, terms
-        self.is_released = False
-        self.hold_end = math.inf
-        self._must_warn = is_own_rival and terms.wait > 0
-        self._is_entered = False
+    def __init__(self, client: Client, terms: Terms, must_warn: bool) -> None:
+        """`must_warn` says that the caller may be about to wait for a lock that it holds."""
+        self.client, self.terms, self._must_warn = client, terms, must_warn
+        self.token, self.hold_end = 0, math.inf
+        self.is_released = self._is_entered = False
         self._may_exist = False  # Whether the cluster may have the request.
         self._loss: str | None = None
         # `commit` has found a loss, which the end of the block reports too.
         self._owes_loss = False
 
     async def acquire(self) -> None:
-        start = now()
-        deadline = start + self.terms.wait
+        start, wait = now(), self.terms.wait
+        deadline = start + wait
+        answer_by = deadline if wait > ANSWER_TIMEOUT else start + ANSWER_TIMEOUT
         try:
-            while not await self._contend(deadline, max(deadline, start + ANSWER_TIMEOUT)):
-                pass
+            if session := self.client.latest_session():
+                self._enter(session)
+            while True:
+                try:
+                    # A waiter whose session is lost has nothing to stop, so it queues again.
+                    if not self._is_entered or self.session.lease.loss():
+                        self._retire(None)
+                        self._enter(await self.client.session(answer_by))
+                    await self._send(deadline, answer_by)
+                except Unavailable as error:
+                    # A cluster that has never answered is more likely a wrong address.
+                    if now() >= answer_by or not self.client.members.cluster_id:
+                        raise
+                    log.warning("still waiting for lock %s: %s", self.terms, error)
+                    continue
+                if self._take_grant() or await self._await_grant(deadline, answer_by):
+                    return
         except (GeneratorExit, RedisError):
             raise  # A coroutine that is being destroyed cannot wait, and a wait has one deadline.
         except BaseException:
@@ -73,30 +90,30 @@ class Contender:
         if loss and pending is None:
             self.check()
 
-    async def commit(self, operations: Command) -> list[Any]:
+    async def commit(self, operations: Words) -> list[Any]:
         """Sends LOCK.COMMIT with these arguments, and returns its reply unless that is FENCED."""
         self.check()
-        session, lock = self.session, (self.terms.names[0], self.token)
-
-        def build(serial: int, lowest: int) -> list[Command]:
-            return [(b"LOCK.COMMIT", session.id, serial, lowest, *lock, *operations)]
-
+        session = self.session
+        head, tail = (b"LOCK.COMMIT", session.word), (*self.fence, *operations)
         self._finish(None)
         try:
-            reply = await session.calls.call(self.client.runtime, build)
-            if session.is_ended_by(reply) or checked(reply)[0] == b"FENCED":
+            reply: list[Any] = await session.calls.call(self.client.runtime, head, tail)
+            if type(reply) is not list and not session.is_ended_by(reply):
+                checked(reply)
+            if type(reply) is not list or reply[0] == b"FENCED":
                 self._finish(await self._cause_of_fence())
                 self._owes_loss = True
                 self._retire(None)
                 self.check()
             self._retire(None)
-            return list(reply)
+            return reply
         except RedisError:
             with suppress(RedisError):
                 await self._give_up(ANSWER_TIMEOUT)
             raise
         finally:
-            self.abandon()
+            if self._is_entered:
+                self.abandon()
 
     def abandon(self) -> None:
         """Leaves whatever remains to the session's thread."""
@@ -130,87 +147,71 @@ class Contender:
         self.is_released, self._loss = True, self._loss or loss
         self.request.changed.notify()
 
-    async def _contend(self, deadline: float, answer_by: float) -> bool:
-        """Sends the request, and waits for news. Returns whether the lock is held."""
-        try:
-            # A waiter whose session is lost has nothing to stop, so it joins the queue again.
-            if not self._is_entered or self.session.lease.loss():
-                await self._enter(answer_by)
-            await self._send(deadline, answer_by)
-        except Unavailable as error:
-            # A cluster that has never answered is more likely a wrong address than an outage.
-            if now() >= answer_by or not self.client.members.cluster_id:
-                raise
-            log.warning("still waiting for lock %s: %s", self.terms, error)
-            return False
+    async def _await_grant(self, deadline: float, answer_by: float) -> bool:
+        """Waits for news of a request that was sent. Returns whether the lock is held."""
         request, lease = self.request, self.session.lease
-        if not request.grant:
+        if self._must_warn and not request.grant():
             self._warn_of_own_lock()
-            await self.client.runtime.until(
-                request.changed,
-                lambda: request.grant or request.must_send or lease.loss(),
-                deadline,
-            )
+        await self.client.runtime.until(
+            request.changed, lambda: request.grant() or request.must_send or lease.loss(), deadline
+        )
+        if self._take_grant():
+            return True
         if loss := lease.loss():
             if now() >= answer_by:
                 self.client.check_open()
                 raise Unavailable(f"the wait for lock {self.terms} has no answer: {loss}")
             return False
-        if self._take_grant():
-            return True
         return now() >= deadline and await self._time_out()
 
-    async def _enter(self, deadline: float) -> None:
-        if self._is_entered:
-            self._retire(None)
-        self.session = session = await self.client.session(deadline)
+    def _enter(self, session: Session) -> None:
+        # No other request has had this owner, or will have it.
         label = self.terms.candidate or session.cluster.name
-        self.request = session.new_request(self.terms.names[0], label, self.client)
+        owner = f"{label}#{session.id}.{next(session.owners)}".encode()
+        self.session, self.request = session, Request(self.terms.names[0], owner, self.client)
         self._is_entered, self._may_exist = True, False
         session.enter(self.request)
 
     async def _send(self, deadline: float, answer_by: float) -> None:
-        request, session = self.request, self.session
-        retry = session.cluster.retry(min(answer_by - now(), session.cluster.timeout))
+        request, cluster = self.request, self.session.cluster
+        retry = Retry(min(answer_by, now() + cluster.timeout))
         request.must_send, self._may_exist = False, True
         try:
-            reply = await session.cluster.send(
-                self.client.runtime, lambda: [self._command(deadline)], retry
-            )
+            reply = await cluster.send(self.client.runtime, partial(self._command, deadline), retry)
         finally:
-            request.may_be_late = request.may_be_late or retry.is_unknown
-        if isinstance(reply, int):
-            request.replied = Grant(reply, 0)
-        elif isinstance(reply, list):
-            request.replied = Grant(*reply)
+            if retry.is_unknown:
+                request.may_be_late = True
+        if type(reply) is int or type(reply) is list:
+            request.replied = (reply[0], reply[1]) if isinstance(reply, list) else (reply, 0)
+            if request.replied[0] <= request.end.token:
+                request.must_send = True  # The grant has ended already.
         elif reply is None:
             self._may_exist = False
-        elif is_error(reply, "NOPERM"):
-            raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
-        elif not session.is_ended_by(reply):
+        elif type(reply) is not bytes and not self.session.is_ended_by(reply):
+            if is_error(reply, "NOPERM"):
+                raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
             checked(reply)
-        if not request.grant and isinstance(reply, int | list):
-            request.must_send = True  # The grant has ended already.
 
-    def _command(self, deadline: float) -> Command:
+    def _command(self, deadline: float) -> bytes:
         terms, request = self.terms, self.request
-        command: list[bytes | int] = [b"LOCK.ACQUIRE", request.name, request.owner]
-        command += [b"SESSION", self.session.id]
-        if terms.wait:
-            left = deadline - now()
-            command += [b"QUEUE", 0 if left > LIMIT_SECONDS_MAX else milliseconds(left)]
+        words = [b"LOCK.ACQUIRE", request.name, request.owner, b"SESSION", self.session.word]
+        if wait := terms.wait:
+            words += b"QUEUE", b"0" if wait > LIMIT_SECONDS_MAX else milliseconds(deadline - now())
         if terms.max_hold <= LIMIT_SECONDS_MAX:
-            command += [b"HOLD", milliseconds(terms.max_hold)]
-        others = [b"ALSO", *terms.names[1:]] if len(terms.names) > 1 else ()
-        return (*command, *terms.mode, *others)
+            words += b"HOLD", milliseconds(terms.max_hold)
+        words += terms.mode
+        if len(terms.names) > 1:
+            words += b"ALSO", *terms.names[1:]
+        return pack(words)
 
     def _take_grant(self) -> bool:
         request = self.request
-        if not (grant := request.grant):
+        if not (grant := request.grant()) or self.session.lease.loss():
             return False
         if self.terms.max_hold <= LIMIT_SECONDS_MAX:
             self.hold_end = self.session.hold_end(grant, self.terms.max_hold)
-        self.token, request.replied, request.is_held = grant.token, grant, True
+        self.token = request.held = grant[0]
+        self.fence = request.name, b"%d" % grant[0]
         return True
 
     async def _time_out(self) -> bool:
@@ -226,8 +227,8 @@ class Contender:
         raise LockTimeout(text + await self._describe_holder())
 
     def _warn_of_own_lock(self) -> None:
-        if self._must_warn:
-            self._must_warn = False
+        self._must_warn = False
+        if self.terms.wait:
             advice = "release it first, or pass reentrant=True"
             if self.terms.is_reentrant:
                 advice = "only the same task enters again, with the same names and mode"
@@ -239,7 +240,7 @@ class Contender:
         with suppress(RedisError):
             for name in self.terms.names:
                 info = await cluster.send(
-                    self.client.runtime, [("LOCK.INFO", name)], cluster.retry(0)
+                    self.client.runtime, encode(("LOCK.INFO", name)), cluster.retry(0)
                 )
                 for holder in map(pairs, pairs(checked(info))[b"holders"]):
                     owner, age = holder[b"owner"], holder[b"age"] / 1000
@@ -252,7 +253,7 @@ class Contender:
         """Withdraws the request. Returns its token if it was granted."""
         cluster, command = self.session.cluster, ("LOCK.CANCEL", self.request.name)
         reply = await cluster.send(
-            self.client.runtime, [(*command, self.request.owner)], cluster.retry(timeout)
+            self.client.runtime, encode((*command, self.request.owner)), cluster.retry(timeout)
         )
         token: int | None = checked(reply)
         return token
@@ -266,7 +267,7 @@ class Contender:
         if self._may_exist and not is_over and (token := self.token or await self._cancel(timeout)):
             command = session.release_command(request.name, token, self._loss == OVERDUE)
             retry = session.cluster.retry(timeout)
-            reply = await session.cluster.send(self.client.runtime, [command], retry)
+            reply = await session.cluster.send(self.client.runtime, pack(command), retry)
             if not (is_error(reply, "FENCED") or session.is_ended_by(reply)):
                 checked(reply)
             elif self.token and not self._loss:
@@ -287,10 +288,10 @@ class Contender:
         return session.lease.loss() or "it was force-released or has expired"
 
     def _retire(self, leftover: Leftover | None) -> None:
-        if not self.session.lease.is_inherited:
+        if self._is_entered:
             self.session.retire(self.request, leftover)
         self._is_entered = False
 
 
-def milliseconds(seconds: float) -> int:
-    return max(math.ceil(seconds * 1000), 1)
+def milliseconds(seconds: float) -> bytes:
+    return b"%d" % max(math.ceil(seconds * 1000), 1)

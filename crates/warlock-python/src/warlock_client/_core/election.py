@@ -24,13 +24,9 @@ class BaseElection:
         self._client, self._name = client, arguments.lock_name(name)
 
     def _terms(self, candidate: str, wait: float | None, max_hold: float | None) -> Terms:
-        label = arguments.label("candidate", candidate)
-        return Terms(
-            [self._name],
-            arguments.limit("wait", wait),
-            candidate=label,
-            max_hold=arguments.longest_hold(max_hold),
-        )
+        terms = Terms(self._name, (), wait, max_hold)
+        terms.candidate = arguments.label("candidate", candidate)
+        return terms
 
     async def _leader(self) -> Leader | None:
         info = await self._client.cluster.query(self._client.runtime, "LOCK.INFO", self._name)

@@ -12,7 +12,7 @@ from redis.exceptions import NoPermissionError
 
 from . import arguments
 from .client import Client
-from .resp import DENIALS, checked, is_error, pairs
+from .resp import DENIALS, checked, encode, is_error, pairs
 
 OWN_NAMES = b"__watch__:"
 WATCHERS = "watchers"
@@ -136,4 +136,5 @@ class Feeds:
         return [Feed.of(it) for it in checked(await self._send("FEED.LIST"))]
 
     async def _send(self, *command: bytes | str | int) -> Any:
-        return await self._client.cluster.send(self._client.runtime, [command])
+        cluster = self._client.cluster
+        return await cluster.send(self._client.runtime, encode(command), cluster.retry())

@@ -6,10 +6,12 @@ from typing import Any, NoReturn
 from redis.exceptions import NoScriptError
 
 from ..errors import LockLost, Unavailable
+from .cluster import Batch
 from .codec import Call
 from .contender import Contender
 from .native import now
-from .resp import Command, checked, is_error
+from .resp import ErrorReply, Words, checked, is_error, pack
+from .retry import Retry
 
 
 class BaseGuarded:
@@ -28,37 +30,39 @@ class BaseGuarded:
         raise TypeError("WATCH cannot be guarded: lock the key's name too, or use a script")
 
     def _is_read(self, call: Call) -> bool:
-        return call.arguments[0].lower() in self._contender.session.cluster.read_commands
+        return call.verb in self._contender.session.cluster.read_commands
 
     async def _execute(self, call: Call) -> Any:
+        contender = self._contender
         if call.name == "SCRIPT LOAD":  # The command cannot be guarded, and changes no key.
-            client = self._contender.client
+            client = contender.client
             reply = await client.cluster.query(client.runtime, *call.arguments)
         else:
-            reply = await self._send([self._guard(call)], is_read=self._is_read(call))
-            if is_error(reply, "FENCED"):
+            command = (b"LOCK.GUARD", *contender.fence, *call.arguments)
+            reply = await self._send(command, (), self._is_read(call))
+            if type(reply) is ErrorReply and reply.code == "FENCED":
                 await self._check_fence()
         if isinstance(result := self._codec.result(call, reply), Exception):
             raise result
         return result
 
-    async def _send(self, commands: list[Command], *, is_read: bool) -> Any:
+    async def _send(self, command: Words, before: Words, is_read: bool) -> Any:
+        """EXEC has its packed transaction `before` it."""
         contender = self._contender
         session, runtime = contender.session, contender.client.runtime
         contender.check()
         try:
             if not is_read:
-                return await session.call(runtime, *commands)
+                return await session.call(runtime, command, before)
             if session.calls.unknown:
                 await session.settle(runtime)
-            return await session.cluster.send(runtime, commands)
+            cluster, request, batch = session.cluster, pack(command), None
+            if before:
+                request, batch = b"".join((*before, request)), Batch(len(before) + 1)
+            return await cluster.send(runtime, request, Retry(now() + cluster.timeout), batch)
         except (Unavailable, LockLost):
             contender.check()
             raise
-
-    def _guard(self, call: Call) -> Command:
-        contender = self._contender
-        return (b"LOCK.GUARD", contender.terms.names[0], contender.token, *call.arguments)
 
     async def _check_fence(self) -> None:
         """Raises if the guard has replied FENCED. A command may reply so for another token."""
@@ -80,7 +84,7 @@ class BasePipeline(BaseGuarded):
     """Collects commands for one transaction."""
 
     def __init__(self, contender: Contender) -> None:
-        super().__init__(contender)
+        self._contender, self._codec = contender, contender.client.codec
         self._calls: list[Call] = []
         self._scripts: dict[bytes, bytes] = {}
 
@@ -94,7 +98,7 @@ class BasePipeline(BaseGuarded):
         """Does nothing, because every pipeline is a transaction."""
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
-        self._collect(self._codec.call(args, options))
+        self._collect(Call(self._codec, args, options))
         return self
 
     def _collect(self, call: Call) -> None:
@@ -125,8 +129,9 @@ class BasePipeline(BaseGuarded):
             return self._results(calls, details[-1], raise_on_error)
         replies = []
         if calls:
-            commands = [["MULTI"], *map(self._guard, calls), ["EXEC"]]
-            replies = checked(await self._send(commands, is_read=is_read))
+            guard = (b"LOCK.GUARD", *contender.fence)
+            queued = [pack([b"MULTI"]), *(pack((*guard, *it.arguments)) for it in calls)]
+            replies = checked(await self._send([b"EXEC"], queued, is_read))
             if is_error(replies[0], "FENCED"):
                 await self._check_fence()
         else:
@@ -139,9 +144,10 @@ class BasePipeline(BaseGuarded):
         return self._results(calls, replies, raise_on_error)
 
 
-def operations(kind: bytes, calls: list[Call]) -> list[bytes | int]:
+def operations(kind: bytes, calls: list[Call]) -> list[bytes]:
     """The calls as arguments of LOCK.COMMIT."""
-    arguments: list[bytes | int] = []
+    arguments: list[bytes] = []
     for call in calls:
-        arguments += (kind, len(call.arguments), *call.arguments)
+        arguments += (kind, b"%d" % len(call.arguments))
+        arguments += call.arguments
     return arguments

@@ -16,7 +16,7 @@ from .connection import Connection
 from .connector import FAILURES, hello
 from .lease import TRUSTED_SHARE
 from .login import Node
-from .native import now, report, spawn
+from .native import now, poller, report, spawn
 from .requests import CAUSES, Leftover
 from .resp import Command, checked, encode, is_error, pairs
 from .retry import Retry
@@ -26,6 +26,9 @@ from .session import ENDED, Session
 # Seconds between two requests for the list of nodes, each of which accompanies a renewal.
 DISCOVERY_INTERVAL = 30.0
 LEFTOVERS_AT_ONCE = 256
+# Timers stand still while the machine is suspended. The thread reads the clock after this share of
+# the TTL.
+CHECK_SHARE = 0.05
 
 
 class Keeper:
@@ -65,7 +68,7 @@ class Keeper:
             node = cluster.members.current
             try:
                 try:
-                    timeout, deadline = self._retry.timeout(), self._retry.deadline
+                    timeout, deadline = self._retry.timeout(self._timeout), self._retry.deadline
                     connection = await cluster.connector.connect(
                         BLOCKING, node, timeout, deadline, protocol=3
                     )
@@ -78,7 +81,7 @@ class Keeper:
                 self._lease.obstacle = str(error)
                 report(logging.WARNING, f"cannot renew Warlock session {session.id}: {error}")
                 await BLOCKING.until(session.changed, self._lease.loss, now() + self._timeout)
-                self._retry = Retry(self._lease.deadline, cluster.attempt_timeout)
+                self._retry = Retry(self._lease.deadline)
 
     async def _recover(self, node: Node, failure: Exception) -> None:
         self._retry.note(self._cluster.members, node, failure)
@@ -88,6 +91,8 @@ class Keeper:
     async def _follow(self, connection: Connection, timeout: float) -> None:
         """Returns when the lease is over, or the session needs another kind of stream."""
         session, requests, members = self._session, self._session.requests, self._cluster.members
+        wait = poller(connection.descriptor, session.alarm.descriptor)
+        interval = max(self._lease.ttl * CHECK_SHARE, CHECK_INTERVAL)
         with closing(connection):
             try:
                 is_complete = requests.expects_late_attempts()
@@ -101,10 +106,16 @@ class Keeper:
                         await self._renew(connection)
                     elif leftovers := requests.leftovers - self._refused:
                         await self._give_back(connection, [*leftovers][:LEFTOVERS_AT_ONCE])
-                    elif session.alarm.wait(connection.descriptor, min(left, CHECK_INTERVAL)):
-                        connection.receive()
-                    self._apply_pushes(connection)
-                    session.close_if_idle()
+                    else:
+                        for descriptor, _ in wait(min(left, interval) * 1000):
+                            if descriptor == connection.descriptor:
+                                connection.receive_replies()
+                            else:
+                                session.alarm.clear()
+                    if connection.pushes:
+                        self._apply_pushes(connection)
+                    else:
+                        session.close_if_idle()
             except OSError:
                 self._apply_pushes(connection)
                 members.suspect(connection.target)
@@ -131,6 +142,7 @@ class Keeper:
         others = [] if cluster.read_commands else [("LOCK.READCOMMANDS",)]
         replies = await self._exchange(connection, timeout, command, *others)
         self._session.id = checked(replies[0])
+        self._session.word = b"%d" % self._session.id
         cluster.read_commands = cluster.read_commands or frozenset(checked(replies[1]))
         self._lease.prolong(sent_at)
 
@@ -155,7 +167,7 @@ class Keeper:
         session = self._session
         self._apply_pushes(connection)
         self._lease.prolong(sent_at)
-        self._retry = Retry(self._lease.deadline, self._cluster.attempt_timeout)
+        self._retry = Retry(self._lease.deadline)
         self._refused.clear()
         if not session.is_open:
             session.use()
@@ -197,7 +209,7 @@ class Keeper:
     async def _exchange(
         self, connection: Connection, timeout: float, *commands: Command
     ) -> list[Any]:
-        replies = await connection.exchange(BLOCKING, timeout, encode(commands), len(commands))
+        replies = await connection.exchange(BLOCKING, timeout, encode(*commands), len(commands))
         for reply in replies:
             if is_error(reply, "UNKNOWN", *NOT_SERVED):
                 raise ConnectionError(reply.text)
@@ -211,4 +223,4 @@ class Keeper:
         expiry = self._lease.deadline + self._lease.ttl * (1 - TRUSTED_SHARE)
         await BLOCKING.until(session.changed, lambda: session.is_closing, expiry)
         with suppress(RedisError):  # The session then ends with its TTL.
-            await self._cluster.send(BLOCKING, [("SESSION.CLOSE", session.id)])
+            await self._cluster.query(BLOCKING, "SESSION.CLOSE", session.id)

@@ -1,7 +1,6 @@
 """What the blocking and the asyncio locks share."""
 
 import asyncio
-import contextlib
 import inspect
 import sys
 import traceback
@@ -24,8 +23,6 @@ class BaseHeldLock:
 
     def __init__(self, contender: Contender, lock: object, holds: "list[Any]") -> None:
         self._contender, self._lock, self._holds = contender, lock, holds
-        lease, changed = contender.session.lease, contender.request.changed
-        self._loss = Loss(lease, changed, contender.loss, contender.hold_end)
         self._handled = sys.exc_info()[1]
         holds.append(self)
 
@@ -43,6 +40,12 @@ class BaseHeldLock:
         is_over = self._contender.is_released or self._contender.loss()
         return 0 if is_over else max(min(self._loss.lease.deadline, self._loss.limit) - now(), 0)
 
+    @property
+    def _loss(self) -> Loss:
+        contender = self._contender
+        lease, changed = contender.session.lease, contender.request.changed
+        return Loss(lease, changed, contender.loss, contender.hold_end)
+
     async def _release(self, pending: BaseException | None = None) -> None:
         if self._is_last():
             # A new exception shows a release in `finally` or `except`.
@@ -52,16 +55,21 @@ class BaseHeldLock:
             self._contender.check()
 
     def _forget(self) -> None:
-        with contextlib.suppress(ValueError):
+        try:  # noqa: SIM105
             self._holds.remove(self)
+        except ValueError:
+            pass
 
     def _abandon(self) -> None:
         self._forget()
-        if self._is_last():
+        if not self._holds or self._is_last():
             self._contender.abandon()
 
     def _is_last(self) -> bool:
-        return all(it is self or it._contender is not self._contender for it in self._holds.copy())
+        for other in self._holds.copy():
+            if other is not self and other._contender is self._contender:
+                return False
+        return True
 
 
 T = TypeVar("T")
@@ -69,6 +77,43 @@ Held = TypeVar("Held", bound=BaseHeldLock)
 
 # The locks whose blocks this thread or task, or a task that has started it, has entered.
 ENTERED: ContextVar[tuple[weakref.ref[Any], ...]] = ContextVar("entered", default=())
+
+
+async def acquire(
+    client: Client, terms: Terms, kind: type[Held], holder: object, lock: object = None
+) -> Held:
+    """Waits for a grant to a thread or task, or enters a reentrant lock of it again."""
+    holds, must_warn = client.holds.setdefault(holder, []), False
+    if holds or terms.is_reentrant:
+        if contender := find_reentry(terms, holds):
+            return kind(contender, lock, holds)
+        # A task that a block has started, as by `gather`, may expect to enter again.
+        outer = [it() for it in ENTERED.get()] if terms.is_reentrant else []
+        own = {it._contender for it in [*holds, *outer] if it and it.remaining}
+        must_warn = bool(own) and terms.may_wait_for([it.terms for it in own])
+    contender = Contender(client, terms, must_warn)
+    try:
+        await contender.acquire()
+        return kind(contender, lock, holds)
+    except BaseException:
+        contender.abandon()
+        holds[:] = [it for it in holds if it._contender is not contender]
+        raise
+
+
+def find_reentry(terms: Terms, holds: list[BaseHeldLock]) -> Contender | None:
+    for held in reversed(holds.copy()):
+        contender = held._contender
+        if not terms.is_same_lock(contender.terms):
+            continue
+        if terms.is_reentrant and not contender.session.lease.is_inherited:
+            contender.check()
+            if terms.max_hold < contender.terms.max_hold:
+                raise ValueError(f"give max_hold to the outermost entry into lock {terms}")
+            return contender
+        if not held.remaining:
+            held._forget()  # A program need not release what it has lost.
+    return None
 
 
 class BaseLock(Generic[Held]):
@@ -104,30 +149,15 @@ class BaseLock(Generic[Held]):
 
     async def _acquire(self, kind: type[Held], holder: object, frame: FrameType | None) -> Held:
         """`frame` is that of a `with` statement."""
-        terms, holds = self._terms, self._client.holds.setdefault(holder, [])
-        for held in reversed(holds.copy()):
-            if not terms.is_same_lock(held._contender.terms):
-                continue
-            if terms.is_reentrant and not held._loss.lease.is_inherited:
-                held._contender.check()
-                if terms.max_hold < held._contender.terms.max_hold:
-                    raise ValueError(f"give max_hold to the outermost entry into lock {terms}")
-                return self._begin_block(kind(held._contender, self, holds), frame)
-            if not held.remaining:
-                held._forget()  # A program need not release what it has lost.
-        if frame and not terms.is_reentrant:
+        if frame and self._blocks and not self._terms.is_reentrant:
             self._check_entry(frame)
-        # A task that a block has started, as by `gather`, may expect to enter again.
-        outer = [it() for it in ENTERED.get()] if terms.is_reentrant else []
-        own = {it._contender for it in [*holds, *outer] if it and it.remaining}
-        is_own_rival = bool(own) and terms.may_wait_for([it.terms for it in own])
-        contender = Contender(self._client, terms, is_own_rival=is_own_rival)
+        held = await acquire(self._client, self._terms, kind, holder, self)
         try:
-            await contender.acquire()
-            return self._begin_block(kind(contender, self, holds), frame)
+            if frame:
+                self._begin_block(held, frame)
+            return held
         except BaseException:
-            contender.abandon()
-            holds[:] = [it for it in holds if it._contender is not contender]
+            held._abandon()
             raise
 
     async def _is_locked(self) -> bool:
@@ -142,13 +172,10 @@ class BaseLock(Generic[Held]):
         if holders and any(outer in holders for outer, _ in traceback.walk_stack(frame)):
             raise RuntimeError(f"lock {self._terms} is not reentrant, and the caller holds it")
 
-    def _begin_block(self, held: Held, frame: FrameType | None) -> Held:
-        if frame is None:
-            return held
+    def _begin_block(self, held: Held, frame: FrameType) -> None:
         outer = [it for it in ENTERED.get() if (lock := it()) and lock in lock._lock._blocks]
         ENTERED.set((*outer, weakref.ref(held)))
         self._blocks[held] = frame
-        return held
 
     def _block_of(self, frame: FrameType) -> Held:
         blocks = self._blocks.copy()

@@ -20,6 +20,7 @@ class Members:
         self._login, self._discovers = login, discovers
         self._failed_at: dict[Target, float] = {}
         self._view = 0
+        self._told: object = None  # The source and the voters from which nodes were last learned.
         self._learned: dict[int, Node] = {}
 
     @property
@@ -44,7 +45,9 @@ class Members:
 
     def leads_to(self, connection: Connection, node: Node) -> bool:
         """Whether a connection is one to `node`, at an address that has not failed since."""
-        return connection.node == node and self.failed_at(connection.target) < connection.opened_at
+        if self._failed_at and self.failed_at(connection.target) >= connection.opened_at:
+            return False
+        return connection.node == node
 
     def admit(self, node: Node, hello: dict[bytes, Any]) -> None:
         """Checks that a node is of the cluster that answered first, and learns its voters."""
@@ -59,11 +62,14 @@ class Members:
         # A node that is cut off still names the members of its time.
         if self._discovers and node.port and hello.get(b"view", -1) >= self._view:
             self._view = hello[b"view"]
+            if (told := (node, hello[b"voters"])) == self._told:
+                return
             self._learned = {
                 voter: found
                 for voter, address in pairs(hello[b"voters"]).items()
                 if (found := self._usable(address, node) or self._learned.get(voter))
             }
+            self._told = told
 
     def _usable(self, address: bytes, source: Node) -> Node | None:
         try:

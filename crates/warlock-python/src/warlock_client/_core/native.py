@@ -9,6 +9,7 @@ import _socket
 import _thread
 import asyncio
 import logging
+import os
 import select
 import sys
 import threading
@@ -16,6 +17,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
+from functools import partial
 from types import ModuleType
 from typing import Any
 
@@ -30,17 +32,20 @@ log = logging.getLogger("warlock_client")
 # The locks of the module logging belong to the greenlets, so those write these records.
 UNLOGGED: deque[tuple[int, str]] = deque(maxlen=100)
 
+# Seconds on a clock that ignores the date, and runs while the machine is suspended.
+now: Callable[[], float] = partial(time.clock_gettime, CLOCK)
 
-def now() -> float:
-    """Seconds on a clock that ignores the date, and runs while the machine is suspended."""
-    return time.clock_gettime(CLOCK)
+# An entry for each `os.fork` that has led to this process. Its length costs no system call.
+FORKS: list[None] = []
+os.register_at_fork(after_in_child=partial(FORKS.append, None))
 
 
 def patcher() -> str | None:
     """The library that has patched the standard library, if any."""
-    if (gevent := sys.modules.get("gevent.monkey")) and getattr(gevent, "saved", None):
+    modules = sys.modules
+    if "gevent.monkey" in modules and getattr(modules["gevent.monkey"], "saved", None):
         return "gevent"
-    if getattr(sys.modules.get("eventlet.patcher"), "already_patched", None):
+    if "eventlet.patcher" in modules and vars(modules["eventlet.patcher"]).get("already_patched"):
         return "eventlet"
     return None
 
@@ -66,6 +71,15 @@ def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
     return bool(poller.poll(seconds * 1000))
 
 
+def poller(*descriptors: int) -> Callable[[float], list[tuple[int, int]]]:
+    """Waits so many milliseconds for input, and lists who has any. For one caller at a time."""
+    watched = POLL()
+    for descriptor in descriptors:
+        watched.register(descriptor, POLLIN)
+    wait: Callable[[float], list[tuple[int, int]]] = watched.poll
+    return wait
+
+
 class Alarm:
     """Lets any thread wake the one that waits for a socket."""
 
@@ -73,6 +87,7 @@ class Alarm:
         self._ends = _socket.socketpair()
         for end in self._ends:
             end.setblocking(False)
+        self.descriptor = self._ends[1].fileno()
 
     def __del__(self) -> None:
         for end in getattr(self, "_ends", ()):
@@ -82,15 +97,8 @@ class Alarm:
         with suppress(OSError):
             self._ends[0].send(b"!")
 
-    def wait(self, descriptor: int, seconds: float) -> bool:
-        """As `poll`, but a ring ends the wait early."""
-        poller, own = POLL(), self._ends[1]
-        poller.register(descriptor, POLLIN)
-        poller.register(own.fileno(), POLLIN)
-        ready = dict(poller.poll(seconds * 1000))
-        if own.fileno() in ready:
-            own.recv(4096)
-        return descriptor in ready
+    def clear(self) -> None:
+        self._ends[1].recv(4096)
 
 
 def spawn(job: Callable[[], object]) -> None:

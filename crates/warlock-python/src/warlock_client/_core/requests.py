@@ -15,9 +15,8 @@ CAUSES = {
 }
 
 
-class Grant(NamedTuple):
-    token: int
-    time: int  # In milliseconds of log time.
+# A token, and the time of its grant in milliseconds of log time.
+Grant = tuple[int, int]
 
 
 class End(NamedTuple):
@@ -44,7 +43,7 @@ class Leftover(NamedTuple):
     is_overdue: bool = False
 
 
-NO_GRANT, NO_END = Grant(0, 0), End(0)
+NO_GRANT, NO_END = (0, 0), End(0)
 
 
 class Request:
@@ -55,16 +54,17 @@ class Request:
         self.client = client  # Keeps the garbage collector from ending the lock.
         self.changed = Signal()
         # The caller writes `replied`, and the session's thread `pushed` and `end`.
-        self.replied, self.pushed, self.end = NO_GRANT, NO_GRANT, NO_END
+        self.replied: Grant = NO_GRANT
+        self.pushed: Grant = NO_GRANT
+        self.end = NO_END
         self.must_send = True  # Whether it may be missing from the queue.
         self.may_be_late = False  # Whether an attempt without a reply may still be executed.
-        self.is_held = False  # Whether the application has its grant.
+        self.held = 0  # The token that the application has.
 
-    @property
     def grant(self) -> Grant | None:
         """The grant that holds, for all that is known."""
-        grant = max(self.replied, self.pushed)
-        return grant if grant.token > self.end.token else None
+        grant = max(self.replied, self.pushed) if self.pushed[0] else self.replied
+        return grant if grant[0] > self.end.token else None
 
 
 class Requests:
@@ -91,19 +91,20 @@ class Requests:
         request.client = None
         if request.may_be_late:
             self.leftovers.add(Leftover(request.name, request.owner))
-        return bool(leftover or request.may_be_late)
+            return True
+        return leftover is not None
 
     def wake_all(self) -> None:
         for request in self.active.copy().values():
             request.changed.notify()
 
     def apply_snapshot(self, last_token: int, listed: list[list[Any]]) -> None:
-        grants = {owner: Grant(token, time) for owner, token, time in listed}
+        grants = {owner: (token, time) for owner, token, time in listed}
         for owner, request in self.active.copy().items():
             grant = grants.pop(owner, None)
-            if grant and grant.token:
+            if grant and grant[0]:
                 request.pushed = grant
-                self._end(request, End(grant.token - 1))
+                self._end(request, End(grant[0] - 1))
             else:
                 request.must_send = request.must_send or grant is None
                 self._end(request, End(last_token))
@@ -115,17 +116,17 @@ class Requests:
             if event == b"granted":
                 self._note_stray(owner)
         elif event == b"granted":
-            request.pushed = Grant(token, time)
+            request.pushed = (token, time)
             request.changed.notify()
         elif event in (b"withdrawn", b"ended"):
             request.must_send = True
             self._end(request, End(token if event == b"ended" else 0, *cause))
 
     def _end(self, request: Request, end: End) -> None:
-        has_lost_grant = request.is_held and request.end.token >= request.replied.token
+        has_lost_grant = 0 < request.held <= request.end.token
         if end.token > request.end.token and not has_lost_grant:
             request.end = end
-            if request.is_held and end.token >= request.replied.token:
+            if 0 < request.held <= end.token:
                 self.retire(request, None)  # A program need not release what it has lost.
         request.changed.notify()
 

@@ -1,15 +1,19 @@
 """The Redis protocol: RESP2, and the types of RESP3 that a session's stream uses."""
 
 from collections.abc import Sequence
+from io import BytesIO
 from typing import Any
 
 import redis
 
 Command = Sequence[bytes | str | int]
+Words = Sequence[bytes]
 
 LINE_BYTES_MAX = 64 * 1024
 DENIALS = ("NOAUTH", "WRONGPASS", "NOPERM", "DENIED")
-BULK, INTEGER, STATUS, ERROR, ARRAY, MAP, PUSH, NULL = b"$:+-*%>_"
+BULK, INTEGER, STATUS, ERROR, ARRAY, MAP, PUSH, NULL, NEWLINE = b"$:+-*%>_\n"
+LISTS = (ARRAY, MAP, PUSH)
+format_bulk = b"$%d\r\n%b\r\n".__mod__
 
 
 class ErrorReply:
@@ -42,14 +46,17 @@ def pairs(reply: list[Any]) -> dict[Any, Any]:
     return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
-def encode(commands: Sequence[Command]) -> bytes:
-    parts = []
-    for command in commands:
-        parts.append(b"*%d\r\n" % len(command))
-        for argument in command:
-            data = argument if isinstance(argument, bytes) else str(argument).encode()
-            parts.append(b"$%d\r\n%b\r\n" % (len(data), data))
-    return b"".join(parts)
+def pack(words: Words) -> bytes:
+    """One command. No bytecode runs for a word."""
+    bulks = map(format_bulk, zip(map(len, words), words))  # noqa: B905
+    return b"*%d\r\n%b" % (len(words), b"".join(bulks))
+
+
+def encode(*commands: Command) -> bytes:
+    return b"".join(
+        pack([it if isinstance(it, bytes) else str(it).encode() for it in command])
+        for command in commands
+    )
 
 
 class Parser:
@@ -58,52 +65,66 @@ class Parser:
     def __init__(self) -> None:
         self._unparsed: list[bytes] = []
         self._missing = 0  # Bytes that an incomplete string still needs.
-        self._open: list[tuple[list[Any], int]] = []  # Incomplete lists, with their final lengths.
+        # The innermost incomplete list and the number of items that it lacks, then the outer ones.
+        self._open: tuple[list[Any], int, Any] | None = None
 
     def feed(self, data: bytes) -> list[Any]:
         """The replies that the data completes. Raises `ValueError` for another protocol."""
+        replies: list[Any] = []
+        items: Any
+        outer: Any
+        items, lacking, outer = None, -1, None
         if self._unparsed:
             self._unparsed.append(data)
             self._missing -= len(data)
             if self._missing > 0:
-                return []
+                return replies
             data, self._unparsed = b"".join(self._unparsed), []
-        replies, open_lists, start = [], self._open, 0
+        if self._open:
+            (items, lacking, outer), self._open = self._open, None
         value: Any
-        while (end := data.find(b"\r\n", start)) >= 0:
-            kind, line, following = data[start], data[start + 1 : end], end + 2
-            if kind == INTEGER:
-                value = int(line)
+        for line in (stream := BytesIO(data)):
+            if line[-1] != NEWLINE:
+                if len(line) > LINE_BYTES_MAX:
+                    raise ValueError("a line is too long")
+                self._unparsed.append(line)
+                break
+            if (kind := line[0]) == BULK:
+                if (length := int(line[1:])) < 0:
+                    value = None
+                else:
+                    value = stream.read(length)
+                    if len(end := stream.read(2)) < 2:
+                        self._unparsed += (line, value, end)
+                        self._missing = length + 2 - len(value) - len(end)
+                        break
+            elif kind == INTEGER:
+                value = int(line[1:])
             elif kind == STATUS:
-                value = line
-            elif kind == ERROR:
-                value = ErrorReply(line.decode(errors="replace"))
-            elif kind not in (BULK, ARRAY, MAP, PUSH, NULL):
-                raise ValueError("unknown type of reply")
-            elif kind == NULL or (length := int(line)) < 0:
-                value = None
-            elif kind == BULK:
-                if (following := following + length + 2) > len(data):
-                    self._missing = following - len(data)
-                    break
-                value = data[end + 2 : following - 2]
-            else:
+                value = line[1:-2]
+            elif kind in LISTS:
                 value = Push() if kind == PUSH else []
-                if length:
-                    open_lists.append((value, 2 * length if kind == MAP else length))
-                    start = following
+                if (length := int(line[1:])) > 0:
+                    outer = (items, lacking, outer)
+                    items, lacking = value, 2 * length if kind == MAP else length
                     continue
-            start = following
-            while open_lists:
-                items, length = open_lists[-1]
-                items.append(value)
-                if len(items) < length:
-                    break
-                value = open_lists.pop()[0]
+                if length:
+                    value = None
+            elif kind == ERROR:
+                value = ErrorReply(line[1:-2].decode(errors="replace"))
+            elif kind == NULL:
+                value = None
             else:
+                raise ValueError("unknown type of reply")
+            while lacking == 1:
+                items.append(value)
+                value = items
+                items, lacking, outer = outer
+            if lacking < 0:
                 replies.append(value)
-        if start < len(data):
-            if end < 0 and len(data) - start > LINE_BYTES_MAX:
-                raise ValueError("a line is too long")
-            self._unparsed.append(data[start:])
+            else:
+                items.append(value)
+                lacking -= 1
+        if outer:
+            self._open = items, lacking, outer
         return replies

@@ -1,6 +1,8 @@
 """Chooses the node and the timeout for each attempt of one request."""
 
 import random
+from collections.abc import Mapping
+from types import MappingProxyType
 
 from redis import AuthenticationError
 
@@ -20,27 +22,29 @@ ATTEMPT_TIMEOUT_MIN, ATTEMPT_TIMEOUT_MAX = 0.5, 2.0
 class Retry:
     """`is_unknown` tells whether an attempt without a reply may have been executed."""
 
-    __slots__ = ("_backoff", "_failures", "_limit", "_round", "deadline", "is_unknown")
+    # Most requests need one attempt, so these are set only by a failure.
+    _backoff, _round, _stretch = BACKOFF_MIN, 0, 1
+    _failures: Mapping[Node, Exception] = MappingProxyType({})
 
-    def __init__(self, deadline: float, attempt_timeout: float) -> None:
+    def __init__(self, deadline: float) -> None:
         self.deadline, self.is_unknown = deadline, False
-        self._limit, self._backoff, self._round = attempt_timeout, BACKOFF_MIN, 0
-        self._failures: dict[Node, Exception] = {}
 
     def __str__(self) -> str:
-        return "; ".join(f"{node}: {failure}" for node, failure in self._failures.copy().items())
+        return "; ".join(f"{node}: {failure}" for node, failure in self._failures.items())
 
-    def timeout(self) -> float:
+    def timeout(self, limit: float) -> float:
         """For the next attempt. A node that hangs must leave time for another one."""
-        return max(min(self._limit, (self.deadline - now()) / 2), ATTEMPT_TIMEOUT_MIN)
+        limit *= self._stretch
+        half = (self.deadline - now()) / 2
+        return limit if half > limit else max(half, ATTEMPT_TIMEOUT_MIN)
 
     def note(self, members: Members, node: Node, failure: Exception) -> None:
         """Records a failed attempt, and turns to the next node."""
         if not isinstance(failure, Interrupted):
-            self._failures[node] = failure
+            self._failures = {**self._failures, node: failure}
             members.leave(node)
-        else:
-            self._failures.setdefault(node, failure)
+        elif node not in self._failures:
+            self._failures = {**self._failures, node: failure}
 
     async def pause(self, runtime: Runtime, connector: Connector) -> None:
         """Waits until the next attempt is due, or raises if there should be none."""
@@ -56,7 +60,7 @@ class Retry:
                 raise self._error()
             if self._are_all(TimeoutError, AuthenticationError):
                 # The nodes may be far away, or delay logins after wrong ones.
-                self._limit *= 4
+                self._stretch *= 4
         await runtime.sleep(self._backoff * random.uniform(0.5, 1))
         self._backoff = min(self._backoff * 2, BACKOFF_MAX)
 

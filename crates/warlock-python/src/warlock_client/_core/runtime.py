@@ -6,6 +6,7 @@ suspend, so `run` completes a coroutine in the caller's thread, without an event
 
 import _queue
 import asyncio
+import math
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
@@ -19,6 +20,8 @@ T = TypeVar("T")
 
 # Timers stand still while the machine is suspended, so a wait reads the clock this often.
 CHECK_INTERVAL = 0.25
+# A wait without a deadline depends on a notification, and checks its condition only this often.
+RECHECK_INTERVAL = 2.0
 # Tasks of one event loop that have a connection to themselves at a time.
 TURNS_MAX = 32
 
@@ -28,9 +31,11 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
     except StopIteration as stop:
-        return cast(T, stop.value)
-    finally:
-        coroutine.close()
+        result: T = stop.value
+        return result
+    except BaseException:
+        coroutine.close()  # Ctrl-C may have come before its start.
+        raise
     raise AssertionError("a blocking call has suspended")
 
 
@@ -46,8 +51,9 @@ class Signal:
         self.waiters: set[Callable[[], object]] = set()
 
     def notify(self) -> None:
-        for wake in self.waiters.copy():
-            wake()
+        if self.waiters:
+            for wake in self.waiters.copy():
+                wake()
 
 
 class Runtime(ABC):
@@ -69,10 +75,11 @@ class Runtime(ABC):
 
     async def until(self, signal: Signal, is_met: Callable[[], object], deadline: float) -> bool:
         """Waits for a condition. False if the deadline has passed first."""
+        interval = RECHECK_INTERVAL if deadline == math.inf else CHECK_INTERVAL
         while not is_met():
             if (left := deadline - now()) <= 0:
                 return False
-            await self.wait(signal, is_met, min(left, CHECK_INTERVAL))
+            await self.wait(signal, is_met, min(left, interval))
         return True
 
     async def sleep(self, seconds: float) -> None:
@@ -133,39 +140,36 @@ class Asyncio(Runtime):
             own.loop, own.turns = loop, asyncio.Semaphore(TURNS_MAX)
         return cast(asyncio.Semaphore, own.turns)
 
-    def scheduler(self) -> object:
-        return asyncio.get_running_loop()
+    scheduler = staticmethod(asyncio.get_running_loop)
 
     async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
-        loop, woken = asyncio.get_running_loop(), asyncio.Event()
-        (loop.add_writer if write else loop.add_reader)(descriptor, woken.set)
+        loop = asyncio.get_running_loop()
+        woken = loop.create_future()
+        timer = loop.call_later(seconds, resolve, woken)
         try:
-            await self._wait(woken, seconds)
+            (loop.add_writer if write else loop.add_reader)(descriptor, resolve, woken)
+            await woken
         finally:
+            timer.cancel()
             (loop.remove_writer if write else loop.remove_reader)(descriptor)
         return native.poll(descriptor, 0, write=write)
 
     async def wait(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
-        loop, woken = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        woken = loop.create_future()
 
         def wake() -> None:
             with suppress(RuntimeError):  # The loop may have been closed.
-                loop.call_soon_threadsafe(woken.set)
+                loop.call_soon_threadsafe(resolve, woken)
 
-        signal.waiters.add(wake)
+        # Before Python 3.12, `asyncio.wait_for` can swallow a cancellation.
+        timer = loop.call_later(seconds, resolve, woken)
         try:
+            signal.waiters.add(wake)
             if not is_met():
-                await self._wait(woken, seconds)
+                await woken
         finally:
             signal.waiters.discard(wake)
-
-    @staticmethod
-    async def _wait(woken: asyncio.Event, seconds: float) -> None:
-        # Before Python 3.12, `asyncio.wait_for` can swallow a cancellation.
-        timer = asyncio.get_running_loop().call_later(seconds, woken.set)
-        try:
-            await woken.wait()
-        finally:
             timer.cancel()
 
 

@@ -1,24 +1,26 @@
 """The writes of a critical section, which are committed together with the release."""
 
 from collections.abc import Generator
-from typing import Any, NoReturn
+from functools import cached_property
+from typing import Any, Generic, NoReturn
 
 from redis import RedisError
 
 from ..errors import CommitFailed, WarlockError
-from .codec import Call
-from .contender import Contender
+from .codec import Call, Codec
 from .guard import BasePipeline, operations
+from .lock import Held
 
 
 class Collected:
     """Stands for the result of a write, which is known only after the block."""
 
-    def __init__(self) -> None:
-        self._results: list[Any] = []
+    def __init__(self, codec: Codec, call: Call, replies: dict[int, Any], number: int) -> None:
+        """The commit puts the reply into `replies`, under the number of the write."""
+        self._codec, self._call, self._replies, self._number = codec, call, replies, number
 
     def __repr__(self) -> str:
-        return f"<Collected {self._results[0]!r}>" if self._results else "<Collected>"
+        return f"<Collected {self.result!r}>" if self._number in self._replies else "<Collected>"
 
     def _refuse(self, *_: object) -> NoReturn:
         raise TypeError("a section collects its writes: use `.result` after the block")
@@ -31,18 +33,20 @@ class Collected:
         yield from ()
         return self
 
-    @property
+    @cached_property
     def result(self) -> Any:
         """What redis-py returns for the command, or its error."""
-        if not self._results:
+        if self._number not in self._replies:
             raise RuntimeError("this write was not committed: use its result after the block")
-        return self._results[0]
+        reply = self._replies[self._number]
+        return reply if isinstance(reply, Exception) else self._codec.result(self._call, reply)
 
 
-class BaseSection(BasePipeline):
-    def __init__(self, contender: Contender) -> None:
-        super().__init__(contender)
-        self._collected: list[Collected] = []
+class BaseSection(BasePipeline, Generic[Held]):
+    def __init__(self, held: Held) -> None:
+        super().__init__(held._contender)
+        self._held = held
+        self._replies: dict[int, Any] = {}
         # The keys of the first `_resolved` writes. None stands for all keys.
         self._written: set[bytes | None] = set()
         self._resolved = 0
@@ -57,8 +61,7 @@ class BaseSection(BasePipeline):
     def _write(self, call: Call) -> Collected:
         self._contender.check()
         self._collect(call)
-        self._collected.append(Collected())
-        return self._collected[-1]
+        return Collected(self._codec, call, self._replies, len(self._calls))
 
     async def _read(self, call: Call) -> Any:
         if self._calls and await self._misses_write(call):
@@ -85,27 +88,28 @@ class BaseSection(BasePipeline):
         return None in self._written or None in keys or not self._written.isdisjoint(keys)
 
     async def _finish(self) -> None:
+        """Commits the writes with the release. Without writes, this only releases."""
         if not (calls := self._calls):
-            return
+            return await self._held._release()
         self._calls = []
+        words = operations(b"WRITE", calls)
+        if self._reads:
+            words += operations(b"READ", self._reads)
         try:
-            status, *details = await self._contender.commit(
-                operations(b"WRITE", calls) + operations(b"READ", self._reads)
-            )
+            status, *details = await self._contender.commit(words)
         except WarlockError:
             raise
         except RedisError as error:
             raise CommitFailed(f"nothing was written: {error}") from error
         if status != b"ABORTED":
-            for collected, call, reply in zip(self._collected, calls, details[-1], strict=True):
-                collected._results.append(self._codec.result(call, reply))
+            self._replies.update(enumerate(details[-1], 1))
         if status == b"COMMITTED":
             return
         number, executed = details[0], status == b"PARTIAL"
         cause = (details[1][number - 1] if executed else details[1]).exception()
         if not number:
             raise CommitFailed(f"nothing was written: {cause}") from cause
-        self._collected[number - 1]._results[:] = [cause]
+        self._replies[number] = cause
         outcome = "the others stay" if executed else "nothing was written"
         message = f"write {number}, {calls[number - 1].name}, has failed, and {outcome}: {cause}"
         raise CommitFailed(message, executed, number) from cause

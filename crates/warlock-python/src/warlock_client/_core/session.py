@@ -12,7 +12,7 @@ from .cluster import Cluster
 from .lease import Lease
 from .native import Alarm, Mutex, now
 from .requests import Grant, Leftover, Request, Requests
-from .resp import Command, checked, is_error
+from .resp import Words, checked, is_error
 from .runtime import Runtime, Signal
 
 # Seconds after which a session that holds nothing ends, and its thread with it.
@@ -23,6 +23,7 @@ ENDED = "the session has expired or was closed"
 
 class Session:
     id: int
+    word: bytes  # The id, as a word of a command.
 
     def __init__(self, cluster: Cluster, ttl: float) -> None:
         self.cluster, self.lease = cluster, Lease(ttl)
@@ -32,7 +33,7 @@ class Session:
         self.failure: RedisError | None = None  # Why the session could not be opened.
         # Of the latest renewal: when it was sent, its log time, and its lowest serial.
         self.renewed = (-math.inf, 0, 0)
-        self._owners = itertools.count()
+        self.owners = itertools.count()
         self._mutex = Mutex()
         self._used_at, self._is_kept = now(), False
 
@@ -80,24 +81,20 @@ class Session:
             self.end(ENDED)
         return has_ended
 
-    def new_request(self, name: bytes, label: str, client: object) -> Request:
-        """A request with an owner that no other has had, or will have."""
-        return Request(name, f"{label}#{self.id}.{next(self._owners)}".encode(), client)
-
     def enter(self, request: Request) -> None:
         """Makes the stream report to a request. Call this before the request is sent."""
         with self._mutex:
-            self.requests.active[request.owner] = request
+            self._used_at, self.requests.active[request.owner] = now(), request
 
     def retire(self, request: Request, leftover: Leftover | None) -> None:
         """Ends the reports, and has the session's thread give back what is left."""
-        if self.requests.retire(request, leftover):
+        if self.requests.retire(request, leftover) and not self.lease.is_inherited:
             self.alarm.ring()
 
     def hold_end(self, grant: Grant, max_hold: float) -> float:
         """The end of a longest hold on this process's clock, however late the grant was heard."""
         sent_at, log_time, _ = self.renewed
-        return min(sent_at + (grant.time - log_time) / 1000, now()) + max_hold
+        return min(sent_at + (grant[1] - log_time) / 1000, now()) + max_hold
 
     async def catch_up(self, runtime: Runtime, deadline: float) -> bool:
         """Waits for a new renewal, and so for all earlier events. False if there is none."""
@@ -118,24 +115,21 @@ class Session:
                 cause = self.lease.loss() or self.lease.obstacle
                 raise Unavailable(f"an earlier command may still be executed: {cause}")
 
-    async def call(self, runtime: Runtime, *commands: Command) -> Any:
-        """The reply to one command, or to a transaction that ends with EXEC, executed once."""
-
-        def build(serial: int, lowest: int) -> list[Command]:
-            return [*commands[:-1], ("SESSION.CALL", self.id, serial, lowest, 0, *commands[-1])]
-
-        if self.is_ended_by(reply := await self.calls.call(runtime, build)):
+    async def call(self, runtime: Runtime, command: Words, before: Words = ()) -> Any:
+        """The reply to one command, executed once. EXEC has its packed transaction `before` it."""
+        head, tail = (b"SESSION.CALL", self.word), (b"0", *command)
+        if self.is_ended_by(reply := await self.calls.call(runtime, head, tail, before)):
             raise LockLost(f"the session is lost: {self.lease.loss()}")
         return checked(reply)[0]
 
     async def set(self, runtime: Runtime, key: bytes, value: bytes, nx: bool) -> bool:
         if loss := self.lease.loss():
             raise LockLost(f"the session is lost: {loss}")
-        command: Command = ("SET", key, value, "SESSION", self.id, *(["NX"] if nx else []))
+        command = (b"SET", key, value, b"SESSION", self.word, *([b"NX"] if nx else []))
         return checked(await self.call(runtime, command)) is not None
 
-    def release_command(self, name: bytes, token: int, is_overdue: bool) -> Command:
-        command = (b"LOCK.RELEASE", name, token, b"SESSION", self.id)
+    def release_command(self, name: bytes, token: int, is_overdue: bool) -> Words:
+        command = (b"LOCK.RELEASE", name, b"%d" % token, b"SESSION", self.word)
         return (*command, b"OVERDUE") if is_overdue else command
 
     def _is_settled(self) -> bool:

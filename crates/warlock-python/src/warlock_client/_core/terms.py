@@ -1,54 +1,51 @@
 """The names, the mode and the limits of a lock."""
 
 import math
-from typing import NamedTuple
 
 from . import arguments
-from .resp import Command
+from .arguments import Text
 
 NAMES_MAX = 32
 PERMITS_MAX = 2**31 - 1
 
 
-class Terms(NamedTuple):
+class Terms:
     """What a request asks for."""
 
-    names: list[bytes]
-    wait: float
-    mode: Command = ()
+    # Most requests leave these as they are.
+    wait = max_hold = math.inf
+    mode: tuple[bytes, ...] = ()
+    has_other_writers = False  # Whether this is a semaphore whose holders may write at once.
+    is_reentrant = False
     candidate: str | None = None
-    max_hold: float = math.inf
-    is_reentrant: bool = False
 
-    @classmethod
-    def of(
-        cls,
-        names: list[arguments.Text],
+    def __init__(
+        self,
+        name: Text,
+        also: tuple[Text, ...],
         wait: float | None,
-        shared: bool,
-        permits: int | None,
-        reentrant: bool,
         max_hold: float | None,
-    ) -> "Terms":
-        unique = list(dict.fromkeys(map(arguments.lock_name, names)))
-        arguments.integer("the number of names", len(unique), 1, NAMES_MAX)
-        mode: Command = ("SHARED",) if arguments.flag("shared", shared) else ()
+        permits: int | None = None,
+        shared: bool = False,
+        reentrant: bool = False,
+    ) -> None:
+        self.names = [arguments.lock_name(name)]
+        if also:
+            self.names = list(dict.fromkeys([*self.names, *map(arguments.lock_name, also)]))
+            arguments.integer("the number of names", len(self.names), 1, NAMES_MAX)
+        if shared is not False and arguments.flag("shared", shared):
+            self.mode = (b"SHARED",)
         if permits is not None:
             if shared:
                 raise ValueError("a lock is either shared or has permits: give only one of them")
-            mode = ("PERMITS", arguments.integer("permits", permits, 1, PERMITS_MAX))
-        return cls(
-            unique,
-            arguments.limit("wait", wait),
-            mode,
-            max_hold=arguments.longest_hold(max_hold),
-            is_reentrant=arguments.flag("reentrant", reentrant),
-        )
-
-    @property
-    def has_other_writers(self) -> bool:
-        """Whether this is a semaphore whose holders may write at the same time."""
-        return "PERMITS" in self.mode and self.mode[1] != 1
+            self.mode = (b"PERMITS", b"%d" % arguments.integer("permits", permits, 1, PERMITS_MAX))
+            self.has_other_writers = permits > 1
+        if wait is not None:
+            self.wait = arguments.seconds("wait", wait)
+        if max_hold is not None:
+            self.max_hold = arguments.seconds("max_hold", max_hold, 0.001)
+        if reentrant is not False:
+            self.is_reentrant = arguments.flag("reentrant", reentrant)
 
     def is_same_lock(self, other: "Terms") -> bool:
         is_alike = (self.mode, self.candidate) == (other.mode, other.candidate)
@@ -57,7 +54,7 @@ class Terms(NamedTuple):
     def may_wait_for(self, held: "list[Terms]") -> bool:
         """Whether a request that is not granted at once may need one of these to be released."""
         modes = [it.mode for it in held if {*it.names} & {*self.names}]
-        if "PERMITS" in self.mode and all("PERMITS" in it for it in modes):
+        if b"PERMITS" in self.mode and all(b"PERMITS" in it for it in modes):
             return len(modes) >= min(int(it[1]) for it in [self.mode, *modes])
         return bool(modes)
 

@@ -7,9 +7,10 @@ from typing import Any, Literal
 
 from . import arguments
 from .client import Client
+from .cluster import Batch
 from .feeds import Feed, Feeds, Position
 from .native import now
-from .resp import DENIALS, Command, checked, is_error, pairs
+from .resp import DENIALS, Command, checked, encode, is_error, pairs
 
 # Neither a node that hangs nor a feed that was dropped tells anything, so reads are short.
 BLOCK_MAX = 1.0
@@ -107,7 +108,9 @@ class BaseWatcher:
         client, wanted = self._client, (await self._start()).feed
         step = [("MULTI",), ("KEY.PREFIX", self._prefix, "WITHVALUES"), ("FEED.LIST",), ("EXEC",)]
         while True:
-            keys, listed = map(checked, checked(await client.cluster.send(client.runtime, step)))
+            retry, batch = client.cluster.retry(), Batch(len(step))
+            replies = await client.cluster.send(client.runtime, encode(*step), retry, batch)
+            keys, listed = map(checked, checked(replies))
             feeds = {feed.end.feed: feed for feed in map(Feed.of, listed)}
             if wanted in feeds and self._feeds.suits(feeds[wanted]):
                 break
@@ -157,7 +160,9 @@ class BaseWatcher:
             self._checked_in = now()
         block = ("BLOCK", math.ceil(seconds * 1000)) if seconds > 0 else ()
         read: Command = ("XREAD", "COUNT", COUNT_MAX, *block, "STREAMS", after.feed, after.id)
-        reply = await client.cluster.send(client.runtime, [read], blocks=max(seconds, 0))
+        cluster, batch = client.cluster, Batch(blocks=seconds) if block else None
+        retry = cluster.retry(cluster.timeout + max(seconds, 0))
+        reply = await cluster.send(client.runtime, encode(read), retry, batch)
         if is_error(reply, *DENIALS):
             raise reply.exception()
         found = reply[0][1] if isinstance(reply, list) else []
