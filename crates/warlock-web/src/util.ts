@@ -3,12 +3,25 @@
 /** An `AbortController` and its signal in one, which costs a request far less. */
 export class Ending {
   aborted = false;
-  readonly listeners = new Set<() => void>();
+  /** Most have one listener, which needs no set. */
+  #first: (() => void) | undefined;
+  #others: Set<() => void> | undefined;
+
+  add(listener: () => void): void {
+    if (this.#first || this.#others) (this.#others ??= new Set()).add(listener);
+    else this.#first = listener;
+  }
+
+  delete(listener: () => void): void {
+    if (this.#first === listener) this.#first = undefined;
+    this.#others?.delete(listener);
+  }
 
   abort(): void {
     if (this.aborted) return;
     this.aborted = true;
-    this.listeners.forEach((it) => it());
+    this.#first?.();
+    this.#others?.forEach((it) => it());
   }
 }
 
@@ -19,20 +32,30 @@ export type Timer = ReturnType<typeof setTimeout>;
 /** A timer that does not keep Node from exiting. */
 export function inBackground(action: () => void, ms: number): Timer {
   const timer = setTimeout(action, ms);
-  (timer as { unref?(): void }).unref?.();
+  keepProgram(timer, false);
   return timer;
+}
+
+/** Sets whether a timer keeps Node from exiting. */
+export function keepProgram(timer: Timer | undefined, isKept: boolean): void {
+  const ofNode = timer as { ref?(): void; unref?(): void } | undefined;
+  if (isKept) ofNode?.ref?.();
+  else ofNode?.unref?.();
 }
 
 /** Resolves after `ms`, or as soon as `signal` aborts. */
 export function pause(ms: number, signal?: Signal, isBackground = false): Promise<void> {
   return new Promise((resolve) => {
-    const delay = Math.min(Math.max(ms, 0), 2 ** 31 - 1);
+    const delay = signal?.aborted ? 0 : Math.min(Math.max(ms, 0), 2 ** 31 - 1);
     const finish = () => {
       clearTimeout(timer);
       undo();
       resolve();
     };
-    const timer = (isBackground ? inBackground : setTimeout)(finish, signal?.aborted ? 0 : delay);
+    const needsTimer = !isBackground || ms !== Infinity || delay === 0;
+    const timer = needsTimer
+      ? (isBackground ? inBackground : setTimeout)(finish, delay)
+      : undefined;
     const undo = onAbort(signal?.aborted ? [] : [signal], finish);
   });
 }
@@ -48,22 +71,23 @@ export function within<T>(ms: number, promise: Promise<T>, signal?: Signal): Pro
 }
 
 /** Each signal gets one listener, because Node warns of more than ten. */
-const waitingFor = new WeakMap<AbortSignal, Set<() => void>>();
+const endings = new WeakMap<AbortSignal, Ending>();
 
-function listenersOf(signal: Signal): Set<() => void> {
-  if (signal instanceof Ending) return signal.listeners;
-  const known = waitingFor.get(signal);
+/** The listeners of a signal. Only the signal itself tells whether it had aborted before. */
+export function listenersOf(signal: Signal): Pick<Ending, 'add' | 'delete'> {
+  if (signal instanceof Ending) return signal;
+  const known = endings.get(signal);
   if (known) return known;
-  const all = new Set<() => void>();
-  signal.addEventListener('abort', () => all.forEach((it) => it()));
-  waitingFor.set(signal, all);
-  return all;
+  const ending = new Ending();
+  signal.addEventListener('abort', () => ending.abort());
+  endings.set(signal, ending);
+  return ending;
 }
 
 /** Calls `abort` when one of the signals aborts. Returns a function that undoes this. */
 export function onAbort(signals: (Signal | undefined)[], abort: () => void): () => void {
   if (signals.some((signal) => signal?.aborted)) abort();
-  for (const signal of signals) if (signal) listenersOf(signal).add(abort);
+  signals.forEach((signal) => signal && listenersOf(signal).add(abort));
   return () => signals.forEach((signal) => signal && listenersOf(signal).delete(abort));
 }
 
@@ -80,7 +104,7 @@ export function keepCurrent(signal: AbortSignal, lasts: () => boolean): void {
 
 /** Refuses options that would be ignored, such as those of another client. */
 export function checkOptions(call: string, options: unknown, names: string): void {
-  const isKnown = (name: string) => names.split(' ').includes(name);
+  const isKnown = (name: string) => !name.includes(' ') && ` ${names} `.includes(` ${name} `);
   if (!isRecord(options) || !Object.keys(options).every(isKnown)) {
     throw new TypeError(`the options of ${call} are an object with: ${names.replace(/ /g, ', ')}`);
   }
@@ -107,7 +131,7 @@ export function concat(parts: Uint8Array[]): Uint8Array<ArrayBuffer> {
 
 /** Whether the gateway can take `text` as a name of at most `bytesMax` bytes. */
 export function isText(text: unknown, bytesMax: number): text is string {
-  if (typeof text !== 'string' || /\p{Surrogate}/u.test(text)) return false;
+  if (typeof text !== 'string' || !text.isWellFormed()) return false;
   return 3 * text.length <= bytesMax || utf8(text).length <= bytesMax;
 }
 
@@ -150,9 +174,25 @@ export class Listeners<T> {
   }
 }
 
+const RESOLVED = Promise.resolve();
+
+/** As `queueMicrotask`, which in Node makes an `AsyncResource` for each call. */
+export function soon(action: () => unknown): void {
+  void RESOLVED.then(action);
+}
+
+/** Takes the result of an operation. Unlike a promise, it needs no microtask for that. */
+export interface Receiver<T> {
+  resolve(value: T): void;
+  reject(error: unknown): void;
+}
+
 /** A promise with its two ends. */
-export class Deferred<T> {
+export class Deferred<T> implements Receiver<T> {
   resolve!: (value: T) => void;
   reject!: (error: unknown) => void;
-  readonly promise = new Promise<T>((resolve, reject) => Object.assign(this, { resolve, reject }));
+  readonly promise = new Promise<T>((resolve, reject) => {
+    this.resolve = resolve;
+    this.reject = reject;
+  });
 }

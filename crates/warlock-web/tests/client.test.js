@@ -7,12 +7,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'vite';
 import { IDLE_MS } from '../dist/client/sessions.js';
 import { connect, WarlockError } from '../dist/index.js';
-import { Cluster, eventually, killMaster, PATIENCE_MS, range } from './harness.js';
+import { utf8 } from '../dist/util.js';
+import { Cluster, eventually, inTime, killMaster, PATIENCE_MS, range } from './harness.js';
 import { Relay, size, urlsOf, whole } from './harness.js';
 
 const FENCED = { code: 'FENCED', outcome: 'not-executed' };
@@ -23,8 +25,10 @@ const PACKAGE = import.meta.resolve('../dist/index.js');
 let cluster;
 const clients = [];
 
-const urlOf = (node) =>
-  IS_RESP ? `redis://127.0.0.1:${cluster.base - 1 + node}` : cluster.gateway(node);
+const urlIn = (it, node) =>
+  IS_RESP ? `redis://127.0.0.1:${it.base - 1 + node}` : it.gateway(node);
+
+const urlOf = (node) => urlIn(cluster, node);
 
 async function client(urls = [1, 2, 3].map(urlOf), options = {}) {
   clients.push(await connect(urls, { timeout: PATIENCE_MS, ...options }));
@@ -39,8 +43,9 @@ async function tryLock(warlock, name, options) {
   return result instanceof WarlockError ? Promise.reject(result) : result;
 }
 
-async function relayTo(node) {
-  const relay = await Relay.start(urlOf(node));
+/** A later change of `target` applies to new connections. */
+async function relayTo(node, target = new URL(urlOf(node))) {
+  const relay = await Relay.start(target);
   if (IS_RESP) relay.url = relay.url.replace('http', 'redis');
   return relay;
 }
@@ -333,6 +338,78 @@ test('many sections and their waiters run at once', async () => {
   assert.equal(await warlock.get('many'), '200');
 });
 
+test('waiters that give up leave the others of their batch waiting', async () => {
+  const [holder, warlock] = [await client(), await client()];
+  const held = await holder.lock('given-up');
+  await warlock.withLock('given-up:session', () => undefined);
+  const endings = range(30).map(() => new AbortController());
+  const results = Promise.allSettled(
+    endings.map(({ signal }) =>
+      warlock.section('given-up', (section) => section.write('INCR', 'given-up'), { signal }),
+    ),
+  );
+  // Before the requests are sent, while they are under way, and in the queue.
+  endings.slice(0, 5).forEach((it) => it.abort());
+  await setImmediate();
+  endings.slice(5, 10).forEach((it) => it.abort());
+  const waiters = async () => (await holder.read('LOCK.INFO', 'given-up')).waiters.length;
+  await eventually(async () => assert.equal(await waiters(), 20));
+  endings.slice(10, 15).forEach((it) => it.abort());
+  await held.release();
+  assert.deepEqual(
+    (await results).map((it) => it.reason?.code),
+    range(30).map((it) => (it < 15 ? 'aborted' : undefined)),
+  );
+  assert.equal(await warlock.get('given-up'), '15');
+});
+
+test('a read in a section is refused only for the writes before it', async () => {
+  const warlock = await client();
+  await warlock.section('before', async (section) => {
+    const reads = range(20).flatMap((it) => {
+      const early = section.read('GET', `before:${it}`);
+      section.write('SET', `before:${it}`, 1);
+      return [early, section.read('GET', `before:${it >> 1}`).catch((error) => error.name)];
+    });
+    assert.deepEqual(
+      await Promise.all(reads),
+      range(20).flatMap(() => [null, 'TypeError']),
+    );
+    await assert.rejects(section.read('KEYS', 'none'), /would not see/);
+  });
+});
+
+test('clients of one process read and write long values at once', async () => {
+  const exchange = async (turn) => {
+    const warlock = await client();
+    const values = [1, 70_000, 13, 300_000].map((it) => new Uint8Array(it).fill(200 + turn));
+    values.push(utf8(`\u{fc}${turn}`.repeat(50_000)));
+    const keys = values.map((_, index) => `long:${turn}:${index}`);
+    await Promise.all(keys.map((key, index) => warlock.set(key, values[index])));
+    assert.deepEqual(await Promise.all(keys.map((key) => warlock.getBytes(key))), values);
+  };
+  await Promise.all(range(3).map(exchange));
+});
+
+test('tasks that contend for a lock queue on another connection than they read on', async () => {
+  const relay = await relayTo(1);
+  const sent = new Map();
+  relay.tap = (near) => near.on('data', (bytes) => sent.set(near, (sent.get(near) ?? '') + bytes));
+  const warlock = await client(relay.url, { discover: false });
+  const add = () =>
+    warlock.section('lanes', async (section) => {
+      section.write('SET', 'lanes', Number(await section.read('GET', 'lanes')) + 1);
+    });
+  await Promise.all(range(5).map(add));
+  sent.clear();
+  await Promise.all(range(5).map(() => add().then(add)));
+  assert.equal(await warlock.get('lanes'), '15');
+  // A connection to a gateway carries one request at a time.
+  if (!IS_RESP) return;
+  const queueing = [...sent.values()].filter((it) => it.includes('LOCK.ACQUIRE'));
+  assert.ok(queueing.length > 0 && !queueing.some((it) => it.includes('LOCK.GUARD')));
+});
+
 test('close() saves the changes of shared objects, or fails', async (t) => {
   const warlock = await client();
   if (IS_RESP) return assert.throws(() => warlock.objects, /gateway/);
@@ -376,6 +453,21 @@ test('observers follow an election', async () => {
   assert.deepEqual((await leaders.next()).value, { candidate: 'web2', token });
   await assert.rejects(election.campaign('two words'), /without spaces/);
   await warlock.close();
+  assert.equal((await leaders.next()).done, true);
+});
+
+test('an observer fails when its address belongs to another cluster', async (t) => {
+  const other = await Cluster.start('--nodes', 1);
+  t.after(() => other.stop());
+  const target = new URL(urlOf(1));
+  const relay = await relayTo(1, target);
+  const warlock = await client(relay.url, { timeout: 2000, discover: false });
+  const leaders = warlock.election('moved').observe();
+  assert.equal((await leaders.next()).value, null);
+  target.port = new URL(urlIn(other, 1)).port;
+  relay.cut();
+  relay.isCut = false;
+  await assert.rejects(inTime('the end of observe', leaders.next()), { code: 'other-cluster' });
   assert.equal((await leaders.next()).done, true);
 });
 

@@ -1,11 +1,12 @@
-// The client on the client ports: the tests of client.test.js, the decoder, and the serials.
+// The client on the client ports: the tests of client.test.js, the decoder, serials and races.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Nodes } from '../dist/client/nodes.js';
 import { decodeResp } from '../dist/client/resp/decoder.js';
 import { Serials } from '../dist/client/serials.js';
 import './client.test.js?resp';
-import { range } from './harness.js';
+import { inTime, range } from './harness.js';
 
 /** The replies and pushes in these bytes, which arrive in pieces of `size`. */
 function decoded(text, size) {
@@ -17,8 +18,9 @@ function decoded(text, size) {
     onReply: (reply) => found.push(reply),
     onPush: (push) => found.push({ push }),
   };
+  const buffer = Buffer.alloc(size + 1);
   for (let start = 0; start < bytes.length; start += size) {
-    decodeResp(state, bytes.subarray(start, start + size));
+    decodeResp(state, buffer, bytes.copy(buffer.fill(0), 0, start, start + size));
   }
   return found;
 }
@@ -59,4 +61,25 @@ test('a call beyond the window of serials waits for the oldest one', async () =>
   const later = serials.take(2, Infinity);
   await serials.track(1, Promise.resolve([]));
   assert.deepEqual([await later, serials.lowest], [4097, 3]);
+});
+
+test('races that share the timer each hedge and expire, in any order of their ends', async () => {
+  const nodes = new Nodes(['redis://127.0.0.1:1', 'redis://127.0.0.1:2']);
+  const silent = () => new Promise(() => undefined);
+  const race = (ask, rules) => nodes.race(ask, { hedgeMs: 2 ** 30, timeoutMs: Infinity, ...rules });
+  const ending = new AbortController();
+  const endless = race(silent, { signal: ending.signal }).catch((error) => error.code);
+  const ends = range(30).map((turn) => {
+    let asked = 0;
+    const second = async () => ((asked += 1) === 2 ? 'answered' : silent());
+    const ms = 1 + ((turn * 7) % 30);
+    if (turn % 2 === 0) return race(second, { hedgeMs: ms });
+    return race(silent, { timeoutMs: ms }).catch((error) => error.outcome);
+  });
+  assert.deepEqual(
+    await inTime('the races', Promise.all(ends)),
+    range(30).map((turn) => (turn % 2 === 0 ? 'answered' : 'unknown')),
+  );
+  ending.abort();
+  assert.deepEqual([await endless, nodes.races.all], ['aborted', []]);
 });

@@ -6,9 +6,10 @@
  * sent apart.
  */
 
-import { Deferred } from '../util.js';
+import { Deferred, soon } from '../util.js';
 import type { Catalog } from './catalog.js';
-import { batchLength, harmless, Request, type Dispatcher } from './dispatcher.js';
+import { performance } from './clock.js';
+import { batchLength, Request, type Dispatcher } from './dispatcher.js';
 import { hasCode, WarlockError } from './error.js';
 import type { Serials } from './serials.js';
 import type { Sessions } from './sessions.js';
@@ -28,11 +29,13 @@ interface Call {
   /** Undefined until the catalog has told. */
   isRead: boolean | undefined;
   /** Whether the application says that the command changes nothing, whatever the catalog does. */
-  isHarmless?: boolean;
+  isHarmless: boolean;
   size: number;
   madeAt: number;
   result: Deferred<Reply>;
 }
+
+const AS_READ = { isHarmless: true };
 
 export class Calls {
   #waiting: Call[] = [];
@@ -55,8 +58,8 @@ export class Calls {
 
   /** A command that the catalog does not list as a read goes alone, and holds up no later call. */
   read(command: Command): Promise<Reply> {
-    const [last, result] = [this.#last, this.#enter(command, undefined, undefined)];
-    this.#waiting.at(-1)!.isHarmless = true;
+    const last = this.#last;
+    const result = this.#enter(command, undefined, undefined, true);
     if (!(this.catalog.isLoaded && this.catalog.isRead(command))) this.#last = last;
     return result;
   }
@@ -71,61 +74,66 @@ export class Calls {
     return this.#isDriving ? this.#last?.catch(() => undefined) : undefined;
   }
 
-  #enter(operation: Operation, guard: Guard | undefined, isRead: boolean | undefined) {
-    const [result, madeAt] = [new Deferred<Reply>(), performance.now()];
-    this.#waiting.push({ operation, guard, isRead, size: sizeOf(operation), madeAt, result });
-    if (!this.#isDriving) queueMicrotask(() => void this.#drive());
-    [this.#isDriving, this.#last] = [true, result.promise];
-    return result.promise;
+  #enter(operation: Operation, guard: Guard | undefined, isRead?: boolean, isHarmless = false) {
+    const result = new Deferred<Reply>();
+    const madeAt = performance.now();
+    const size = sizeOf(operation);
+    this.#waiting.push({ operation, guard, isRead, isHarmless, size, madeAt, result });
+    if (!this.#isDriving) soon(this.#drive);
+    this.#isDriving = true;
+    return (this.#last = result.promise);
   }
 
-  async #drive(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const calls = this.#waiting.splice(0, batchLength(this.#waiting));
-      const rest = await this.#run(calls);
-      if (rest.length > 0) this.#waiting = rest.concat(this.#waiting);
-    }
+  readonly #drive = (): void => {
+    while (this.#waiting.length > 0) if (this.#advance()) return;
     this.#isDriving = false;
-  }
+  };
 
   #deadlineOf({ madeAt }: Call): number {
     return Math.max(madeAt, this.#movedAt) + this.timeoutMs;
   }
 
-  /** Ends some of the calls, and returns the others. */
-  async #run(calls: Call[]): Promise<Call[]> {
+  /** Deals with the first calls. Returns whether it has begun a step that drives on at its end. */
+  #advance(): boolean {
+    const waiting = this.#waiting;
     const time = performance.now();
-    const isLate = (call: Call) => this.#deadlineOf(call) <= time;
-    if (isLate(calls[0]!)) {
+    if (this.#deadlineOf(waiting[0]!) <= time) {
       const { failure } = this.dispatcher.transport.nodes;
-      calls.filter(isLate).forEach((it) => it.result.reject(failure));
-      return calls.filter((it) => !isLate(it));
+      const count = waiting.findLastIndex((it) => this.#deadlineOf(it) <= time) + 1;
+      waiting.splice(0, count).forEach((it) => it.result.reject(failure));
+      return false;
     }
-    const deadline = this.#deadlineOf(calls[0]!);
-    /** The call for which the batch waits, and which fails if the wait does. */
-    let needy = calls.find((it) => it.isRead === undefined);
-    try {
-      if (needy && !this.catalog.isLoaded) await this.catalog.load(this.#deadlineOf(needy));
-      for (const call of calls) call.isRead ??= this.catalog.isRead(call.operation as Command);
-      if (goesAlone(calls[0]!)) {
-        const { resolve, reject } = calls[0]!.result;
-        this.#readAlone(commandOf(calls[0]!)).then(resolve, reject);
-        return calls.slice(1);
-      }
-      const rest = calls.slice(sharedLength(calls));
-      const batch = calls.slice(0, calls.length - rest.length);
-      needy = batch.find((it) => it.isRead && it.guard);
-      if (needy && !this.sessions.isSettled) await this.sessions.settle(this.#deadlineOf(needy));
-      needy = batch[0]!;
-      if (needy.isRead) return this.#read(batch).then(() => rest);
-      const own = batch.find((it) => it.guard?.serials.isUsable)?.guard?.serials;
-      const serials = own ?? (await this.sessions.forCalls(this.timeoutMs, deadline));
-      const first = await serials.take(batch.length, deadline);
-      return this.#write(batch, serials, first).then((repeated) => [...repeated, ...rest]);
-    } catch (error) {
-      needy!.result.reject(error);
-      return calls.filter((it) => it !== needy);
+    const calls = waiting.slice(0, batchLength(waiting));
+    for (let index = 0; index < calls.length; index += 1) {
+      const call = calls[index]!;
+      if (call.isRead !== undefined) continue;
+      if (!this.catalog.isLoaded)
+        return this.#after(this.catalog.load(this.#deadlineOf(call)), call);
+      call.isRead = this.catalog.isRead(call.operation as Command);
     }
+    if (goesAlone(calls[0]!)) {
+      const call = waiting.shift()!;
+      this.#readAlone(commandOf(call)).then(call.result.resolve, call.result.reject);
+      return false;
+    }
+    const count = sharedLength(calls);
+    if (!this.sessions.isSettled) {
+      const read = calls.slice(0, count).find((it) => it.isRead && it.guard);
+      if (read) return this.#after(this.sessions.settle(this.#deadlineOf(read)), read);
+    }
+    if (!calls[0]!.isRead) return this.#after(this.#writeFirst(count), calls[0]!);
+    this.dispatcher.sendInOrder(waiting.splice(0, count).map(this.#readRequest), this.#onReadsEnd);
+    return true;
+  }
+
+  /** Drives on after a step. If that fails, so does the waiting call that has needed it. */
+  #after(step: Promise<void>, needy: Call): true {
+    step.then(this.#drive, (error: unknown) => {
+      needy.result.reject(error);
+      this.#waiting = this.#waiting.filter((it) => it !== needy);
+      this.#drive();
+    });
+    return true;
   }
 
   /** A write to keys must not be sent twice, whatever the application says of it. */
@@ -134,35 +142,50 @@ export class Calls {
     return isWrite ? this.command(command) : this.dispatcher.readAlone(command);
   }
 
-  async #read(calls: Call[]): Promise<void> {
-    const requests = calls.map((call) => this.#request(call, () => commandOf(call)));
-    this.dispatcher.sendInOrder(requests);
-    const ends = requests.map(({ promise }, index) => {
-      const { result } = calls[index]!;
-      return promise.catch(harmless).then(result.resolve, result.reject);
-    });
-    await Promise.all(ends);
+  readonly #readRequest = (call: Call): Request => {
+    const command = commandOf(call);
+    return new Request(() => command, this.#deadlineOf(call), AS_READ, call.result);
+  };
+
+  readonly #onReadsEnd = (requests: Request[]): void => {
+    this.#isDriving = this.#waiting.length > 0;
+    if (!this.#isDriving) return;
     this.#noteProgress(requests);
+    soon(this.#drive);
+  };
+
+  /** The calls keep waiting until they have serials, and wait again if they are to be repeated. */
+  async #writeFirst(count: number): Promise<void> {
+    const calls = this.#waiting.slice(0, count);
+    const deadline = this.#deadlineOf(calls[0]!);
+    const own = calls.find((it) => it.guard?.serials.isUsable)?.guard?.serials;
+    const serials = own ?? (await this.sessions.forCalls(this.timeoutMs, deadline));
+    const first = await serials.take(count, deadline);
+    this.#waiting.splice(0, count);
+    const repeated = await this.#write(calls, serials, first);
+    if (repeated.length > 0) this.#waiting = repeated.concat(this.#waiting);
   }
 
   /** Returns the calls that are to be made again. */
   async #write(calls: Call[], serials: Serials, first: number): Promise<Call[]> {
     const requests = calls.map((call, index) => {
-      const [serial, { operation }] = [first + index, call];
+      const serial = first + index;
       // A call of an earlier batch was executed, or is below the lowest serial.
       const after = index > 0 ? serial - 1 : serials.lastInOrder;
-      return this.#request(call, () => {
-        const head = ['SESSION.CALL', serials.session, serial, serials.lowest, after].map(String);
+      const build = () => {
+        const { session, lowest } = serials;
+        const head: Command = ['SESSION.CALL', `${session}`, `${serial}`, `${lowest}`, `${after}`];
         return isList(call)
-          ? [...(operation as Command[]), [...head, 'EXEC']]
-          : [...head, ...commandOf(call)];
-      });
+          ? [...(call.operation as Command[]), head.concat('EXEC')]
+          : head.concat(commandOf(call));
+      };
+      return new Request(build, this.#deadlineOf(call));
     });
     serials.lastInOrder = first + calls.length - 1;
     this.dispatcher.sendInOrder(requests);
     const ends = calls.map(async (call, index) => {
       try {
-        const [reply = null] = await serials.track(first + index, requests[index]!.promise);
+        const [reply = null] = await serials.track(first + index, requests[index]!.result.promise);
         if (!(reply instanceof WarlockError)) call.result.resolve(reply);
         else
           call.result.reject(
@@ -181,25 +204,24 @@ export class Calls {
     return repeated;
   }
 
-  #request(call: Call, build: () => Operation): Request {
-    return new Request(build, { deadline: this.#deadlineOf(call) });
-  }
-
   #noteProgress(requests: Request[]): void {
     if (requests.at(-1)!.sentAt > 0) this.#movedAt = performance.now();
   }
 }
 
 /** How many of the first calls go together: reads alone, or from a write to the last write. */
-function sharedLength(all: Call[]): number {
-  const calls = all.some(goesAlone) ? all.slice(0, all.findIndex(goesAlone)) : all;
-  const firstWrite = calls.findIndex((it) => !it.isRead);
-  if (firstWrite === 0) return calls.findLastIndex((it) => !it.isRead) + 1;
-  return firstWrite === -1 ? calls.length : firstWrite;
+function sharedLength(calls: Call[]): number {
+  const { isRead } = calls[0]!;
+  let count = 1;
+  for (let index = 1; index < calls.length && !goesAlone(calls[index]!); index += 1) {
+    if (calls[index]!.isRead === isRead) count = index + 1;
+    else if (isRead) break;
+  }
+  return count;
 }
 
 function goesAlone({ isHarmless, isRead }: Call): boolean {
-  return isHarmless === true && !isRead;
+  return isHarmless && !isRead;
 }
 
 function isList({ operation }: Call): boolean {
@@ -207,5 +229,5 @@ function isList({ operation }: Call): boolean {
 }
 
 function commandOf({ operation, guard }: Call): Command {
-  return guard ? [...guard.prefix, ...(operation as Command)] : (operation as Command);
+  return guard ? guard.prefix.concat(operation as Command) : (operation as Command);
 }

@@ -5,7 +5,8 @@ import { hasCode } from './error.js';
 import { toText, type Command } from './values.js';
 
 export class Catalog {
-  #reads: Set<string> | undefined;
+  /** The name of each read in lower case, by that name and by the one in upper case. */
+  #reads: Map<string, string> | undefined;
   #loading: Promise<void> | undefined;
 
   constructor(private readonly dispatcher: Dispatcher) {}
@@ -17,9 +18,9 @@ export class Catalog {
   /** Fetches the names of the commands that only read. Without the right to them, none counts. */
   load(deadline?: number): Promise<void> {
     return (this.#loading ??= this.dispatcher.read(['LOCK.READCOMMANDS'], { deadline }).then(
-      (names) => void (this.#reads = new Set(names as string[])),
+      (names) => void (this.#reads = new Map((names as string[]).flatMap(spellingsOf))),
       (error: unknown) => {
-        if (hasCode(error, 'NOPERM')) return void (this.#reads = new Set());
+        if (hasCode(error, 'NOPERM')) return void (this.#reads = new Map());
         this.#loading = undefined;
         throw error;
       },
@@ -28,14 +29,14 @@ export class Catalog {
 
   /** Whether a command changes nothing and does not wait. Needs `load`. */
   isRead(command: Command): boolean {
-    const name = toText(command[0]!).toLowerCase();
-    const blocks = name === 'xread' && command.some((it) => toText(it).toUpperCase() === 'BLOCK');
-    return this.#reads!.has(name) && !blocks;
+    const name = this.#readOf(command);
+    if (name !== 'xread') return name !== undefined;
+    return !command.some((it) => toText(it).toUpperCase() === 'BLOCK');
   }
 
   /** Whether a command is no read, and concerns keys. Needs `load`. */
   async mayWriteKeys(command: Command): Promise<boolean> {
-    if (this.#reads!.has(toText(command[0]!).toLowerCase())) return false;
+    if (this.#readOf(command)) return false;
     return (await this.keysOf(command))?.length !== 0;
   }
 
@@ -44,4 +45,13 @@ export class Catalog {
     const keys = await this.dispatcher.read(['LOCK.GETKEYS', ...command]);
     return keys === null ? null : (keys as Command).map(toText);
   }
+
+  #readOf(command: Command): string | undefined {
+    const name = toText(command[0]!);
+    return this.#reads!.get(name) ?? this.#reads!.get(name.toLowerCase());
+  }
+}
+
+function spellingsOf(name: string): [string, string][] {
+  return [name, name.toUpperCase()].map((it) => [it, name]);
 }

@@ -2,13 +2,16 @@
 
 import { nodeProcess, type Process } from './system.js';
 
+/** In Node, each use of the global calls a getter. */
+export const { performance } = globalThis;
+
 /** Linux reports its uptime in steps of 10 ms, so smaller differences are noise. */
 const NOISE_MS = 20;
 
 /** The system's clock takes microseconds to read, so `performance.now()` fills in for so long. */
 const READING_KEPT_MS = 100;
 
-let last = { steady: -Infinity, dateAhead: NaN };
+const last = { steady: -Infinity, dateAhead: NaN };
 let offset = nodeProcess ? -Infinity : 0;
 
 /**
@@ -29,7 +32,8 @@ export function now(): number {
   if (Math.abs(step) > NOISE_MS || steady > last.steady + READING_KEPT_MS) {
     const gained = nodeProcess ? systemClock(nodeProcess) - performance.now() : offset + step;
     if (gained > offset + NOISE_MS) offset = gained;
-    last = { steady, dateAhead };
+    last.steady = steady;
+    last.dateAhead = dateAhead;
   }
   return steady + offset;
 }

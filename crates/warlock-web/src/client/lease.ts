@@ -35,7 +35,9 @@ export class Lease {
 
   /** Reads the clock, and so is right at once after a pause. */
   get leftMs(): number {
-    return extendLease(this.cell, now(), 0);
+    const time = now();
+    const leftMs = Number(Atomics.load(this.cell, 0)) - time;
+    return leftMs > 0 ? leftMs : extendLease(this.cell, time, 0);
   }
 
   /** Records a confirmed renewal, whose request was sent at `sentAt`. */

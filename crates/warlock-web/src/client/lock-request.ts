@@ -23,6 +23,8 @@ export class LockRequest {
   onLoss: (() => void) | undefined;
   /** Aborts when the waiter has a grant, or must repeat its request. */
   news = new Ending();
+  /** Aborts when the waiter gives up, or the session ends. */
+  readonly over = new Ending();
   /** Whether the holder has begun to release the lock. */
   isReleasing = false;
 
@@ -32,6 +34,11 @@ export class LockRequest {
     /** The longest hold and when the request was made, by the clock of leases. */
     readonly hold: { ms: number; requestedAt: number } | undefined,
   ) {}
+
+  interrupt(): void {
+    this.over.abort();
+    this.news.abort();
+  }
 
   /** The first loss counts. */
   lose(loss: Loss): void {

@@ -1,7 +1,7 @@
 /** The session that the locks with one TTL share. Its stream tells each request what happens. */
 
 import { onAbort, pause, randomId } from '../util.js';
-import { now } from './clock.js';
+import { now, performance } from './clock.js';
 import type { Dispatcher, Limits } from './dispatcher.js';
 import { hasCode, WarlockError } from './error.js';
 import { GONE, LockRequest, lossOf, OVERDUE } from './lock-request.js';
@@ -9,7 +9,7 @@ import type { Observer, Session } from './session.js';
 import { IDLE_MS, type Sessions } from './sessions.js';
 import { processName } from './system.js';
 import type { SessionEvent, Snapshot } from './transport.js';
-import { toCommand, type Command } from './values.js';
+import type { Command } from './values.js';
 
 /** Requests that a session remembers because an attempt may arrive late. Then it is replaced. */
 const DOUBTFUL_MAX = 10_000;
@@ -62,6 +62,8 @@ export class LockSession implements Observer {
   /** Whether the session ends with its last request. */
   #isRetired = false;
   #usedAt = performance.now();
+  /** Whether a request has had to queue while the session had others. */
+  isContended = false;
 
   constructor(
     readonly session: Session,
@@ -73,7 +75,10 @@ export class LockSession implements Observer {
     session.keepProgram(false);
     onAbort([session.signal], () => {
       const { detail } = session.signal.reason as WarlockError;
-      this.#requests.forEach((it) => it.lose({ kind: 'session', reason: detail }));
+      for (const request of this.#requests.values()) {
+        request.lose({ kind: 'session', reason: detail });
+        request.interrupt();
+      }
     });
   }
 
@@ -86,8 +91,7 @@ export class LockSession implements Observer {
     const label = candidate ? `${candidate}#${this.session.id}` : this.#label;
     const hold = maxHold === Infinity ? undefined : { ms: maxHold, requestedAt: now() };
     const request = new LockRequest(name, `${label}.${(this.#count += 1)}`, hold);
-    this.#requests.set(request.owner, request);
-    this.session.keepProgram(true);
+    if (this.#requests.set(request.owner, request).size === 1) this.session.keepProgram(true);
     return request;
   }
 
@@ -105,6 +109,10 @@ export class LockSession implements Observer {
     this.session.check();
   }
 
+  noteQueued(): void {
+    this.isContended ||= this.#requests.size > 1;
+  }
+
   /** Records that an attempt of a request is unanswered. */
   doubt({ owner, name }: LockRequest): void {
     this.#isRetired ||= this.#doubtful.set(owner, name).size >= DOUBTFUL_MAX;
@@ -113,18 +121,19 @@ export class LockSession implements Observer {
 
   /** Whether the request is not lost. Reads the clock, and so is right at once after a pause. */
   lasts(request: LockRequest): boolean {
-    if (!request.isReleasing && this.#holdLeftMs(request) <= 0) request.lose(OVERDUE);
+    if (request.hold && !request.isReleasing && this.#holdLeftMs(request) <= 0)
+      request.lose(OVERDUE);
     return this.session.isAlive && !request.loss;
   }
 
   /** Forgets a request of which the cluster has nothing left. */
   forget(request: LockRequest): void {
     if (!this.#requests.delete(request.owner)) return;
-    this.#limited.delete(request);
+    if (request.hold) this.#limited.delete(request);
     if (this.#requests.size > 0) return;
     this.#usedAt = performance.now();
     this.session.keepProgram(false);
-    this.#closeIfSpent();
+    if (this.#isRetired) this.#closeIfSpent();
   }
 
   /** Gives back, in the background, whatever the cluster has of a request. */
@@ -137,7 +146,7 @@ export class LockSession implements Observer {
   }
 
   releaseCommand(name: string, token: number, options: string[] = []): Command {
-    return toCommand(['LOCK.RELEASE', name, token, 'SESSION', this.session.id, ...options]);
+    return ['LOCK.RELEASE', name, `${token}`, 'SESSION', `${this.session.id}`].concat(options);
   }
 
   onEvent(event: SessionEvent): void {

@@ -3,12 +3,19 @@
 import { checkOptions, keepCurrent } from '../util.js';
 import type { Calls } from './calls.js';
 import type { Catalog } from './catalog.js';
-import { checkTime } from './clock.js';
+import { checkTime, performance } from './clock.js';
 import { hasCode, WarlockError, type Outcome } from './error.js';
 import { GONE, OVERDUE, type LockRequest } from './lock-request.js';
 import type { LockSession, LockSessions } from './lock-session.js';
-import { toCommand, type Command, type Reply, type Word } from './values.js';
-import { Waiter } from './waiter.js';
+import {
+  toArgument,
+  toCommand,
+  toFlatCommand,
+  type Command,
+  type Reply,
+  type Word,
+} from './values.js';
+import { Waiter, type Grant } from './waiter.js';
 
 /** How long a call that has found the lock lost waits for the stream to tell why. */
 const CAUSE_WAIT_MS = 1000;
@@ -17,6 +24,7 @@ const REASON_BYTES_MAX = 1024;
 
 /** The start of a reason. No reason may keep a lock from being released. */
 function shortened(reason: unknown): string {
+  if (reason === '') return reason;
   const bytes = new Uint8Array(REASON_BYTES_MAX);
   const { written } = new TextEncoder().encodeInto(String(reason), bytes);
   return new TextDecoder().decode(bytes.subarray(0, written));
@@ -72,21 +80,24 @@ export class Lock {
   readonly token: number;
   #isLetGo = false;
   #ending: AbortController | undefined;
-  /** The result of the first release. */
-  #released: Promise<void> | undefined;
+  /** The result of the first release, which is undefined if that has found the lock lost. */
+  #released: Promise<unknown> | undefined;
+  private readonly request: LockRequest;
+  private readonly locks: LockSession;
 
   private constructor(
-    private readonly request: LockRequest,
-    private readonly locks: LockSession,
+    { request, locks }: Grant,
     private readonly calls: Calls,
   ) {
+    this.request = request;
+    this.locks = locks;
     this.name = request.name;
     this.token = request.token;
     request.onLoss = () => this.#ending?.abort(this.lostError());
   }
 
-  /** @internal */
-  static async acquire(
+  /** @internal Throws at once if an argument is wrong. */
+  static acquire(
     { locks, calls }: Locker,
     name: string,
     options: LockOptions,
@@ -103,12 +114,12 @@ export class Lock {
     if (shared && permits !== undefined) {
       throw new WarlockError('ERR', 'give either shared or permits', 'not-executed', 400);
     }
-    const [first, ...others] = toCommand([name, ...(also as string[])]) as string[];
+    const first = toArgument(name) as string;
+    const others = [...(also as string[])].map(toArgument) as string[];
     const mode =
       permits === undefined ? (shared ? ['SHARED'] : []) : toCommand(['PERMITS', permits]);
-    const terms = { name: first!, also: others, mode, wait, ttl, maxHold, candidate, signal };
-    const [session, request] = await new Waiter(locks, terms).wait();
-    return new Lock(request, session, calls);
+    const terms = { name: first, also: others, mode, wait, ttl, maxHold, candidate, signal };
+    return new Waiter(locks, terms).wait().then((grant) => new Lock(grant, calls));
   }
 
   /** Aborts when the lock is released or lost. Stop the work that it protects then. */
@@ -132,11 +143,15 @@ export class Lock {
    * otherwise. No earlier write with an unknown outcome takes effect after a guarded read.
    */
   async guard(...args: Word[]): Promise<Reply> {
-    const command = toCommand(args.flat());
+    return this.execute(toFlatCommand(args));
+  }
+
+  /** @internal As `guard`. Without `isRead`, the catalog tells. */
+  async execute(command: Command, isRead?: boolean): Promise<Reply> {
     if (!this.isHeld) throw this.#fencedError();
     const guard = { prefix: this.#guardPrefix, serials: this.locks.session.serials };
     try {
-      return await this.calls.command(command, guard);
+      return await this.calls.command(command, guard, isRead);
     } catch (error) {
       throw hasCode(error, 'FENCED') && (await this.#isFenced()) ? this.#fencedError() : error;
     }
@@ -144,7 +159,7 @@ export class Lock {
 
   /** As `guard`, and releases the lock in the same step, even if the command fails. */
   async releaseAfter(...args: Word[]): Promise<Reply> {
-    const guarded = [...this.#guardPrefix, ...toCommand(args.flat())];
+    const guarded = [...this.#guardPrefix, ...toFlatCommand(args)];
     if (!this.isHeld) throw this.#fencedError();
     const reply = await this.#releaseBy(async () => {
       this.request.isReleasing = true;
@@ -164,10 +179,16 @@ export class Lock {
    */
   async release(options: ReleaseOptions = {}): Promise<void> {
     checkOptions('release', options, 'reason');
-    if (this.#released) return this.#released;
+    if (this.#released) {
+      if ((await this.#released.catch(() => true)) === undefined) throw this.lostError();
+      return;
+    }
     const reason = shortened(options.reason ?? '');
     const extra = reason ? ['REASON', reason] : [];
-    if (!this.isHeld) return (this.#released = this.#giveBackLost(extra));
+    if (!this.isHeld) {
+      await (this.#released = this.#giveBackLost(extra));
+      throw this.lostError();
+    }
     const isReleased = await this.#releaseBy(async () => {
       await this.calls.drained();
       this.request.isReleasing = true;
@@ -187,27 +208,29 @@ export class Lock {
   }
 
   /** @internal Sends `LOCK.COMMIT` with these steps. Returns its reply, unless the lock is lost. */
-  async commit(steps: Command): Promise<Reply[]> {
+  commit(steps: Command): Promise<Reply[] | undefined> {
     if (!this.isHeld) throw this.lostError();
-    const { dispatcher, session } = this.locks;
-    const reply = await this.#releaseBy(async () => {
-      await this.calls.drained();
+    return this.#releaseBy(async () => {
+      const { dispatcher, session } = this.locks;
       const { serials } = session;
+      const drained = this.calls.drained();
+      if (drained) await drained;
       const { deadline } = dispatcher;
-      const serial = await serials.take(1, deadline);
+      const taken = serials.take(1, deadline);
+      const serial = typeof taken === 'number' ? taken : await taken;
       this.request.isReleasing = true;
-      const head = () => ['LOCK.COMMIT', session.id, serial, serials.lowest, this.name, this.token];
-      const call = dispatcher.submit(() => toCommand(head()).concat(steps), { deadline });
+      const head: Command = ['LOCK.COMMIT', `${session.id}`, `${serial}`, `${serials.lowest}`];
+      head.push(this.name, `${this.token}`);
+      const command = head.concat(steps);
+      const call = dispatcher.submit(() => command, { deadline });
       try {
-        const decided = await serials.track(serial, call.promise);
+        const decided = await serials.track(serial, call.result.promise);
         return decided[0] === 'FENCED' ? undefined : decided;
       } catch (error) {
         if (hasCode(error, 'NOSESSION') && call.doubts === 0) return undefined;
         throw error;
       }
     });
-    if (!reply) throw this.lostError();
-    return reply;
   }
 
   /** @internal */
@@ -231,12 +254,7 @@ export class Lock {
   /** Lets the lock go by `release`, which returns undefined if it has found the lock lost. */
   #releaseBy<T>(release: () => Promise<T | undefined>): Promise<T | undefined> {
     this.#isLetGo = true;
-    const ended = this.#finish(release);
-    const check = (result: T | undefined) => {
-      if (result === undefined) throw this.lostError();
-    };
-    this.#released = ended.then(check, () => undefined);
-    this.#released.catch(() => undefined);
+    const ended = (this.#released = this.#finish(release));
     // No request is sent before the next microtask, so the work learns of the end first.
     this.#ending?.abort(this.lostError());
     return ended;
@@ -265,7 +283,6 @@ export class Lock {
       await locks.dispatcher.send(release, { deadline }).catch(() => undefined);
     }
     locks.forget(request);
-    throw this.lostError();
   }
 
   /** Whether a `FENCED` is about this lock. A guarded command may be refused for another token. */

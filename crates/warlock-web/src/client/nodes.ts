@@ -1,15 +1,13 @@
 /** The nodes of a cluster, their addresses, and the choice among them. */
 
-import { Deferred, Ending, inBackground, Listeners, onAbort, pause, type Signal } from '../util.js';
-import { abortedError, describeCause, WarlockError } from './error.js';
+import { inBackground, type Ending } from '../util.js';
+import { describeCause, WarlockError } from './error.js';
+import { Race, Races, type Attempt, type Rules } from './race.js';
 import { builtin, nodeProcess } from './system.js';
 import { hostOf, isIp, isTls, parseUrls, withTls } from './urls.js';
 
 /** Nodes that are remembered besides the given ones, and addresses of one name. */
 const LEARNED_MAX = 16;
-
-const BACKOFF_MIN_MS = 20;
-const BACKOFF_MAX_MS = 250;
 
 /** While a node fails, its name is looked up at most so often. */
 const LOOKUP_PAUSE_MS = 500;
@@ -26,38 +24,23 @@ export interface Endpoint {
   readonly isUnresolved?: boolean;
 }
 
-export interface Race {
-  /** After this time without an answer, the next node is asked as well. */
-  hedgeMs: number;
-  /** After this time, which doubles, a silent node is asked again. Its connection may be dead. */
-  repeatMs?: number;
-  timeoutMs: number;
-  signal?: Signal | undefined;
-  /** The endpoint to begin with, in place of the best one. */
-  first?: Endpoint | undefined;
-  /** Whether the race lets Node exit. */
-  isBackground?: boolean;
-}
-
-/** `over` aborts when the race has ended. */
-type Attempt<T> = (endpoint: Endpoint, over: Signal) => Promise<T>;
-
 export class Nodes {
   readonly given: readonly string[];
-  /** The best one first. */
+  readonly races = new Races();
+  /** The error that says most about the failures since the latest answer. */
+  lastError: WarlockError | undefined;
   #endpoints: Endpoint[];
   /** By URL. */
   readonly #lookups = new Map<string, Promise<void>>();
-  /** Told when another endpoint has become the first choice, or a name has a new address. */
-  readonly #changes = new Listeners<void>();
-  #lastError: WarlockError | undefined;
-  /** The latest answer, and the number of its race. */
-  #progress: { endpoint: Endpoint; race: number } | undefined;
-  #races = 0;
 
   constructor(urls: readonly string[], needsTls = false) {
     this.given = [...new Set(parseUrls(urls).map((url) => (needsTls ? withTls(url) : url)))];
     this.#endpoints = this.given.map(endpointOf);
+  }
+
+  /** The best one first. */
+  get endpoints(): readonly Endpoint[] {
+    return this.#endpoints;
   }
 
   get first(): string {
@@ -75,7 +58,7 @@ export class Nodes {
 
   /** Why no node has answered. */
   get failure(): WarlockError {
-    return this.#lastError?.withOutcome('not-executed') ?? this.#silence();
+    return this.lastError?.withOutcome('not-executed') ?? this.silence();
   }
 
   /** Adds the nodes that are up. The others stay, because they may return. */
@@ -89,7 +72,7 @@ export class Nodes {
     const isGood = (it: Endpoint) => it === all[0] || found.includes(it.url);
     this.#endpoints = [...all.filter(isGood), ...all.filter((it) => !isGood(it))];
     // The name servers may be down by the time that a name is needed.
-    for (const { url } of this.#endpoints.filter((it) => it.isUnresolved)) this.#refresh(url);
+    for (const { url } of this.#endpoints.filter((it) => it.isUnresolved)) this.refresh(url);
   }
 
   /** Makes an endpoint, or all those of a URL, the last choice. */
@@ -100,119 +83,40 @@ export class Nodes {
   }
 
   /**
-   * Calls `attempt` on one node after the other until one succeeds, so it must be repeatable. An
-   * attempt fails with a {@link WarlockError}, which says whether it may have taken effect.
+   * Calls `ask` on one node after the other until one succeeds, so it must be repeatable. An
+   * attempt fails with a {@link WarlockError}, which says whether it may have taken effect. `over`
+   * aborts when the attempt has failed or the race has ended.
    */
-  async race<T>(attempt: Attempt<T>, race: Race): Promise<T> {
-    const { hedgeMs, timeoutMs, signal, first, isBackground } = race;
-    const [over, result] = [new Ending(), new Deferred<T>()];
-    /** When each running attempt may be repeated. */
-    const running = new Map<{ endpoint: Endpoint }, number>();
-    const number = (this.#races += 1);
-    const outdated = new Set<Endpoint>();
-    let [isInDoubt, failures, alarm] = [false, 0, new Ending()];
-    let last: WarlockError | undefined;
-    const attemptsAt = (it: Endpoint) => [...running].filter(([{ endpoint }]) => endpoint === it);
-    const isFree = (it: Endpoint) => attemptsAt(it).every(([, time]) => time <= performance.now());
-    const fail = (error: WarlockError) =>
-      result.reject(error.withOutcome(isInDoubt || running.size > 0 ? 'unknown' : 'not-executed'));
-    const start = async (endpoint: Endpoint) => {
-      const own = { endpoint };
-      const repeatMs = (race.repeatMs ?? Infinity) * 2 ** attemptsAt(endpoint).length;
-      running.set(own, performance.now() + repeatMs);
-      try {
-        if (endpoint.isUnresolved) {
-          await this.#lookUp(endpoint.url);
-          // A look-up from before the node was forgotten and learned again has changed nothing.
-          if (this.#endpoints.includes(endpoint)) throw this.#silence();
-          running.delete(own);
-          return alarm.abort();
-        }
-        result.resolve(await attempt(endpoint, over));
-        if (over.aborted) return;
-        this.#progress = { endpoint, race: number };
-        this.#noteAnswer(endpoint, endpoint !== first);
-      } catch (error) {
-        running.delete(own);
-        if (over.aborted) return;
-        if (!(error instanceof WarlockError)) return result.reject(error);
-        isInDoubt ||= error.outcome === 'unknown';
-        if (error.isPermanent) return fail(error);
-        if (error.code === 'feature-not-enabled') outdated.add(endpoint);
-        if (outdated.size >= this.#endpoints.length) {
-          return fail(new WarlockError(error.code, error.detail, error.outcome, 400));
-        }
-        if (error.status !== 0 || !last?.status) this.#lastError = last = error;
-        failures += 1;
-        this.demote(endpoint);
-        alarm.abort();
-      }
-    };
-    const drive = async () => {
-      let [rounds, next] = [0, first ?? this.#endpoints[0]];
-      while (!over.aborted) {
-        alarm = new Ending();
-        if (next) void start(next);
-        let seen;
-        // A node that still answers earlier requests is busy, and copies would add to the load.
-        do {
-          seen = this.#progress;
-          await pause(hedgeMs, alarm, isBackground);
-        } while (!alarm.aborted && !first && this.#hasProgressed(seen, next, number));
-        if (over.aborted) return;
-        if (next?.address) this.#refresh(next.url);
-        if (failures >= (rounds + 1) * this.#endpoints.length) {
-          await pause(Math.min(BACKOFF_MIN_MS * 2 ** rounds++, BACKOFF_MAX_MS), over, isBackground);
-        }
-        const untried = this.#endpoints.find((it) => attemptsAt(it).length === 0);
-        const isDue = (it: Endpoint) => attemptsAt(it).length > 0 && isFree(it);
-        // Nodes that refuse at once must not keep a silent one from being asked again.
-        next = (failures > 0 ? this.#endpoints.find(isDue) : undefined) ?? untried;
-        next ??= this.#endpoints.find(isDue);
-      }
-    };
-    const expire = () => fail(last ?? this.#silence());
-    const startTimer = isBackground ? inBackground : setTimeout;
-    const timer = timeoutMs < 2 ** 31 ? startTimer(expire, Math.max(timeoutMs, 0)) : undefined;
-    const undo = [
-      onAbort([signal], () => fail(abortedError())),
-      this.#changes.add(() => attemptsAt(this.#endpoints[0]!).length > 0 || alarm.abort()),
-    ];
-    try {
-      if (!signal?.aborted) void drive();
-      return await result.promise;
-    } finally {
-      clearTimeout(timer);
-      undo.forEach((it) => it());
-      over.abort();
-      alarm.abort();
-    }
+  race<T>(ask: (endpoint: Endpoint, over: Ending) => Promise<T>, rules: Rules): Promise<T> {
+    const begin = (attempt: Attempt<T>) =>
+      void ask(attempt.endpoint, attempt).then(
+        (result) => attempt.resolve(result),
+        (error: unknown) => attempt.reject(error),
+      );
+    return new Promise((resolve, reject) =>
+      new Race(this, { begin, resolve, reject }, rules).start(),
+    );
   }
 
-  #silence(): WarlockError {
+  silence(): WarlockError {
     return new WarlockError('unreachable', `no answer from ${this.all.join(' or ')}`);
   }
 
-  #hasProgressed(seen: unknown, endpoint: Endpoint | undefined, race: number): boolean {
-    const latest = this.#progress;
-    return !!latest && latest !== seen && latest.endpoint === endpoint && latest.race < race;
-  }
-
-  #noteAnswer(endpoint: Endpoint, isPreferred: boolean): void {
-    this.#lastError = undefined;
+  noteAnswer(endpoint: Endpoint, isPreferred: boolean): void {
+    this.lastError = undefined;
     const all = this.#endpoints;
     if (!isPreferred || all.indexOf(endpoint) <= 0) return;
     this.#endpoints = [endpoint, ...all.filter((it) => it !== endpoint)];
-    // The race that has found the endpoint ends first.
-    inBackground(() => this.#changes.emit(), 0);
+    // The attempts that have got their answers together with this one end first.
+    inBackground(() => this.races.noteChange(), 0);
   }
 
   /** A name keeps its last addresses while look-ups are slow or fail. */
-  #refresh(url: string): void {
-    this.#lookUp(url).catch(() => undefined);
+  refresh(url: string): void {
+    this.lookUp(url).catch(() => undefined);
   }
 
-  #lookUp(url: string): Promise<void> {
+  lookUp(url: string): Promise<void> {
     let lookup = this.#lookups.get(url);
     if (lookup) return lookup;
     lookup = builtin('dns/promises')
@@ -239,7 +143,7 @@ export class Nodes {
       ...(it === own[0] ? added : []),
       ...(isKept(it) ? [it] : []),
     ]);
-    if (added.length > 0 && own[0]?.address) this.#changes.emit();
+    if (added.length > 0 && own[0]?.address) this.races.noteChange();
   }
 }
 

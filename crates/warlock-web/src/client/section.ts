@@ -3,15 +3,18 @@
 import type { Catalog } from './catalog.js';
 import { hasCode, WarlockError } from './error.js';
 import type { Lock, LockOptions } from './lock.js';
-import { toCommand, toText, type Command, type Reply, type Word } from './values.js';
+import { toFlatCommand, toText, type Command, type Reply, type Word } from './values.js';
 
 /** The reads and writes of the function that `section` runs. */
 export class Section {
   readonly #writes: Command[] = [];
   /** Under a semaphore, the cluster refuses a write to a key of these. */
   readonly #reads: Command[] = [];
-  /** The keys of the first writes, as far as a read has needed them. */
-  readonly #keys: Promise<string[] | null>[] = [];
+  /** The keys of the writes, by their index, as far as a read has asked for them. */
+  readonly #asked: (Promise<string[] | null> | undefined)[] = [];
+  /** For each key of the first `#known` writes, the first that has it. Null stands for any key. */
+  #firstWrites: Map<string | null, number> | undefined;
+  #known = 0;
 
   /** @internal */
   constructor(
@@ -32,7 +35,8 @@ export class Section {
 
   /** Executes a command that changes nothing, at once and only if the lock is still held. */
   async read(...args: Word[]): Promise<Reply> {
-    const [command, writeCount] = [toCommand(args.flat()), this.#writes.length];
+    const command = toFlatCommand(args);
+    const writeCount = this.#writes.length;
     if (!this.catalog.isLoaded) await this.catalog.load();
     if (!this.catalog.isRead(command)) {
       throw new TypeError('this command may change data: pass it to write()');
@@ -41,7 +45,7 @@ export class Section {
       throw new TypeError('the read would not see a write that this section has collected');
     }
     if ((this.mode.permits ?? 1) > 1) this.#reads.push(command);
-    return this.lock.guard(...command);
+    return await this.lock.execute(command, true);
   }
 
   /**
@@ -49,7 +53,7 @@ export class Section {
    * semaphore of several permits, the commit fails if it writes a key that the section has read.
    */
   write(...args: Word[]): void {
-    const command = toCommand(args.flat());
+    const command = toFlatCommand(args);
     if (this.mode.shared) {
       throw new TypeError('a section cannot write under a shared lock: take an exclusive one');
     }
@@ -65,11 +69,15 @@ export class Section {
         if (hasCode(error, 'lost')) throw error;
       });
     }
-    const steps = (kind: string, all: Command[]) =>
-      all.flatMap((it) => [kind, `${it.length}`, ...it]);
-    const all = steps('WRITE', this.#writes).concat(steps('READ', this.#reads));
-    const [status, number, result] = (await this.lock.commit(all)) as [string, number, Reply];
-    if (status === 'COMMITTED') return;
+    const steps: Command = [];
+    this.#writes.forEach((it) => addStep(steps, 'WRITE', it));
+    this.#reads.forEach((it) => addStep(steps, 'READ', it));
+    const reply = await this.lock.commit(steps);
+    if (!reply) throw this.lock.lostError();
+    if (reply[0] !== 'COMMITTED') throw this.#failure(reply as [string, number, Reply]);
+  }
+
+  #failure([status, number, result]: [string, number, Reply]): WarlockError {
     const isPartial = status === 'PARTIAL';
     const error = (isPartial ? (result as Reply[])[number - 1] : result) as WarlockError;
     const name = this.#writes[number - 1]?.[0];
@@ -78,21 +86,30 @@ export class Section {
     const detail = `${subject} has failed, and ${effect}: ${error.detail}`;
     const failure = new WarlockError(error.code, detail, isPartial ? 'executed' : 'not-executed');
     if (number > 0) failure.failedWrite = number;
-    throw failure;
+    return failure;
   }
 
   async #missesWrite(read: Command, writeCount: number): Promise<boolean> {
-    const known = this.#keys.length;
-    this.#keys.push(...this.#writes.slice(known, writeCount).map((it) => this.catalog.keysOf(it)));
+    const known = this.#known;
+    const writes = this.#writes.slice(known, writeCount);
+    const asked = writes.map((it, at) => (this.#asked[known + at] ??= this.catalog.keysOf(it)));
     try {
-      const asked = [this.catalog.keysOf(read), ...this.#keys.slice(0, writeCount)];
-      const [own, ...written] = await Promise.all(asked);
-      if (!own) return true;
-      const keys = new Set(own);
-      return written.some((it) => !it || it.some((key) => keys.has(key)));
+      const [own, ...written] = await Promise.all([this.catalog.keysOf(read), ...asked]);
+      const firstWrites = (this.#firstWrites ??= new Map<string | null, number>());
+      for (; this.#known < writeCount; this.#known += 1) {
+        for (const key of written[this.#known - known] ?? [null]) {
+          if (!firstWrites.has(key)) firstWrites.set(key, this.#known);
+        }
+      }
+      return !own || [null, ...own].some((key) => (firstWrites.get(key) ?? Infinity) < writeCount);
     } catch (error) {
-      this.#keys.length = Math.min(this.#keys.length, known);
+      this.#asked.length = 0;
       throw error;
     }
   }
+}
+
+function addStep(steps: Command, kind: string, command: Command): void {
+  steps.push(kind, `${command.length}`);
+  command.forEach((it) => steps.push(it));
 }

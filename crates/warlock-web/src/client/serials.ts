@@ -12,9 +12,11 @@ export class Serials {
   isUsable = true;
   /** The serial of the latest call that has a position in the order of calls, or 0. */
   lastInOrder = 0;
+  /** The lowest serial that the client still waits for, or else the next one. */
+  lowest = 1;
   #next = 1;
-  /** The serials that the client still waits for, in ascending order. */
-  readonly #open = new Set<number>();
+  /** The serials above the lowest for which the client no longer waits. */
+  readonly #ended = new Set<number>();
   /** The highest serial of unknown outcome that could still be executed, or 0. */
   #doubtful = 0;
   #progress = new Ending();
@@ -27,19 +29,14 @@ export class Serials {
     private readonly unsettled: Set<Serials>,
   ) {}
 
-  get lowest(): number {
-    return this.#open.values().next().value ?? this.#next;
-  }
-
   get isIdle(): boolean {
-    return this.#open.size === 0;
+    return this.lowest === this.#next;
   }
 
   /** Returns the first of `count` new serials. Each must be passed to `track`. */
-  async take(count: number, deadline: number): Promise<number> {
-    while (this.#next + count > this.lowest + WINDOW) await this.#awaitProgress(deadline);
-    for (let left = count; left > 0; left -= 1) this.#open.add(this.#next++);
-    return this.#next - count;
+  take(count: number, deadline: number): number | Promise<number> {
+    if (this.#next + count <= this.lowest + WINDOW) return (this.#next += count) - count;
+    return this.#awaitProgress(deadline).then(() => this.take(count, deadline));
   }
 
   /** Waits for the end of a call, and returns its decided reply. */
@@ -55,7 +52,9 @@ export class Serials {
       }
       throw error;
     } finally {
-      this.#open.delete(serial);
+      if (serial === this.lowest) this.lowest += 1;
+      else this.#ended.add(serial);
+      while (this.#ended.size > 0 && this.#ended.delete(this.lowest)) this.lowest += 1;
       this.#progress.abort();
     }
   }

@@ -1,6 +1,6 @@
 /** A session that renews itself, on the connection of its stream. */
 
-import { Ending, inBackground, keepCurrent, onAbort, pause } from '../util.js';
+import { Ending, inBackground, keepCurrent, keepProgram, onAbort, pause } from '../util.js';
 import type { Signal, Timer } from '../util.js';
 import { now } from './clock.js';
 import { hasCode, WarlockError } from './error.js';
@@ -101,9 +101,7 @@ export class Session {
   /** @internal Sets whether the session keeps Node from exiting. */
   keepProgram(isKept: boolean): void {
     this.#keepsProgram = isKept;
-    const timer = this.#timer as { ref?(): void; unref?(): void } | undefined;
-    if (isKept && !this.#isOver) timer?.ref?.();
-    else timer?.unref?.();
+    keepProgram(this.#timer, isKept && !this.#isOver);
   }
 
   /** @internal Reads the clock now, and again when something is due. */

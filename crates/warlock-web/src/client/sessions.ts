@@ -2,7 +2,7 @@
 
 import { Ending, inBackground, type Timer } from '../util.js';
 import { checkTime, now } from './clock.js';
-import { harmless, type Dispatcher, type Limits } from './dispatcher.js';
+import type { Dispatcher, Limits } from './dispatcher.js';
 import { closedError, hasCode } from './error.js';
 import { Lease } from './lease.js';
 import { Serials } from './serials.js';
@@ -114,8 +114,8 @@ export class Sessions {
   async #openOnCluster(ttl: number, name: string | undefined, limits: Limits | undefined) {
     const command = toCommand(['SESSION.OPEN', ttl, ...(name === undefined ? [] : ['NAME', name])]);
     if (this.closing.aborted) throw closedError();
-    const request = this.dispatcher.submit(() => command, limits);
-    const id = (await request.promise.catch(harmless)) as number;
+    const request = this.dispatcher.submit(() => command, { ...limits, isHarmless: true });
+    const id = (await request.result.promise) as number;
     // This session holds nothing, and expires.
     if (this.closing.aborted) throw closedError();
     return { id, sentAt: request.sentAt };

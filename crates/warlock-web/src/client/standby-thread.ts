@@ -127,7 +127,9 @@ export function runStandby(
     },
 
     report(attempt: Attempt, message: unknown): void {
-      threads.workerData.postMessage({ session: attempt.cover.order.lease.session, message });
+      const { reports, hasReports } = threads.workerData;
+      reports.postMessage({ session: attempt.cover.order.lease.session, message });
+      Atomics.store(hasReports, 0, 1);
     },
 
     encode(args: string[]): string {

@@ -18,6 +18,8 @@ import { socketOptions } from './urls.js';
 export class Standby {
   #thread: Thread | undefined;
   #reports: Port | undefined;
+  /** Whether the thread has posted a report, which costs less to read than the port does. */
+  #hasReports: Int32Array | undefined;
   readonly #sessions = new Map<number, Session>();
   #hasFailed = false;
 
@@ -49,9 +51,12 @@ export class Standby {
 
   /** Passes on what the thread has heard of the sessions. This needs no event loop. */
   catchUp(): void {
+    if (!this.#hasReports || Atomics.exchange(this.#hasReports, 0, 0) === 0) return;
     while (this.#reports) {
       const received = builtin('worker_threads').receiveMessageOnPort(this.#reports);
       if (!received) return;
+      // The handling of a report may ask again, and must then see the reports after it.
+      Atomics.store(this.#hasReports, 0, 1);
       const { session, message } = received.message as Report;
       const found = this.#sessions.get(session);
       if (message === undefined) found?.lose('the cluster no longer has it');
@@ -69,8 +74,16 @@ export class Standby {
     const { port1, port2 } = new threads.MessageChannel();
     const helpers = [systemClock, extendLease, identityOf, decodeResp].map(String).join(', ');
     const source = `(${String(runStandby)})(process, ${helpers})`;
-    const options = { eval: true, execArgv: [], workerData: port2, transferList: [port2] };
-    const thread = new threads.Worker(source, options);
+    this.#hasReports = new Int32Array(new SharedArrayBuffer(4));
+    const thread = new threads.Worker(source, {
+      eval: true,
+      execArgv: [],
+      workerData: { reports: port2, hasReports: this.#hasReports },
+      transferList: [port2],
+      // The thread prints nothing, and pipes to the program's streams take time to set up.
+      stdout: true,
+      stderr: true,
+    });
     this.#reports = port1;
     thread.on('error', (error) => this.#fail(error));
     thread.unref();

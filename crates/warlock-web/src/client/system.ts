@@ -66,7 +66,7 @@ interface Modules {
     MessageChannel: new () => { port1: Port; port2: Port };
     receiveMessageOnPort(port: Port): { message: unknown } | undefined;
     parentPort: Port;
-    workerData: Port;
+    workerData: { reports: Port; hasReports: Int32Array };
   };
 }
 

@@ -1,6 +1,6 @@
 /** What the client needs of RESP and of HTTP. Everything else has one implementation. */
 
-import type { Signal } from '../util.js';
+import type { Ending, Receiver, Signal } from '../util.js';
 import type { Credentials } from './credentials.js';
 import { hasCode } from './error.js';
 import type { FeedOptions, FeedSource } from './feed.js';
@@ -47,13 +47,16 @@ export interface Stream {
   close(): void;
 }
 
-export interface Attempt {
+/** Requests share a connection only with those of their lane. Each exclusive one has its own. */
+export type Lane = 'common' | 'queueing' | 'exclusive';
+
+/** Operations that are sent to one node, and get a reply or an error each. */
+export interface Exchange extends Receiver<Reply[]> {
+  readonly lane: Lane;
+  /** Aborts when the replies are no longer needed. */
+  readonly over: Ending;
   /** Makes the operations, at the moment when they can be sent. */
   build(): Operation[];
-  /** Aborts when the replies are no longer needed. */
-  over: Signal;
-  /** Whether the operation may block or change its connection. */
-  isExclusive: boolean;
 }
 
 export interface Transport {
@@ -69,8 +72,7 @@ export interface Transport {
   start(): Promise<void>;
   /** From now on, only nodes of `cluster` may execute requests. */
   keepToCluster(): void;
-  /** One attempt on one node, with a reply or an error for each operation. */
-  execute(endpoint: Endpoint, attempt: Attempt): Promise<Reply[]>;
+  execute(endpoint: Endpoint, exchange: Exchange): void;
   watch(endpoint: Endpoint, watch: Watch): Stream;
   /** Converts a message of a stream that the standby thread has received. */
   parseEvent(message: unknown): SessionEvent;

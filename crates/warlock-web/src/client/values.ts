@@ -27,17 +27,24 @@ export type Command = (string | Uint8Array)[];
 /** Checks the arguments, and copies those that the application could still change. */
 export function toCommand(args: readonly Word[]): Command {
   if (args.length === 0) throw new TypeError('a command needs a name');
-  return args.map((arg) => {
-    if (arg instanceof Uint8Array) return new Uint8Array(arg);
-    if (typeof arg === 'bigint') return String(arg);
-    if (typeof arg === 'number' && Number.isFinite(arg)) return plainDigits(arg);
-    if (typeof arg === 'string') {
-      if (!/\p{Surrogate}/u.test(arg)) return arg;
-      throw new TypeError('a string has half of a surrogate pair: pass bytes as a Uint8Array');
-    }
-    const kind = arg === null ? 'null' : typeof arg === 'number' ? arg : typeof arg;
-    throw new TypeError(`an argument is a string, a finite number or a Uint8Array, not ${kind}`);
-  });
+  return args.map(toArgument);
+}
+
+/** As `toCommand`, and an array among the arguments stands for its elements. */
+export function toFlatCommand(args: readonly Word[]): Command {
+  return toCommand(args.some(Array.isArray) ? args.flat() : args);
+}
+
+export function toArgument(arg: Word): string | Uint8Array {
+  if (typeof arg === 'string') {
+    if (arg.isWellFormed()) return arg;
+    throw new TypeError('a string has half of a surrogate pair: pass bytes as a Uint8Array');
+  }
+  if (typeof arg === 'number' && Number.isFinite(arg)) return plainDigits(arg);
+  if (arg instanceof Uint8Array) return new Uint8Array(arg);
+  if (typeof arg === 'bigint') return String(arg);
+  const kind = arg === null ? 'null' : typeof arg === 'number' ? arg : typeof arg;
+  throw new TypeError(`an argument is a string, a finite number or a Uint8Array, not ${kind}`);
 }
 
 /** An argument or a key as text. Equal bytes give equal text. */
@@ -48,7 +55,10 @@ export function toText(value: string | Uint8Array): string {
 /** About the bytes that a command or a transaction takes in a request. */
 export function sizeOf(parts: Command | Command[]): number {
   let size = 0;
-  for (const part of parts) size += Array.isArray(part) ? sizeOf(part) : 8 + part.length;
+  for (let index = 0; index < parts.length; index += 1) {
+    const part = parts[index]!;
+    size += Array.isArray(part) ? sizeOf(part) : 8 + part.length;
+  }
   return size;
 }
 

@@ -1,7 +1,8 @@
 /** Waits for a lock until one deadline, which includes connecting and outages. */
 
-import { Ending, onAbort, pause, within } from '../util.js';
-import type { Dispatcher } from './dispatcher.js';
+import { Ending, onAbort, pause, within, type Signal } from '../util.js';
+import { performance } from './clock.js';
+import type { Dispatcher, Request } from './dispatcher.js';
 import { abortedError, closedError, hasCode, WarlockError } from './error.js';
 import { OVERDUE, type LockRequest } from './lock-request.js';
 import type { LockSession, LockSessions } from './lock-session.js';
@@ -28,13 +29,17 @@ export interface Terms {
   signal: AbortSignal | undefined;
 }
 
+export interface Grant {
+  locks: LockSession;
+  request: LockRequest;
+}
+
 export class Waiter {
   readonly #dispatcher: Dispatcher;
   /** By `performance.now()`: the end of the wait, and the time until which a node may answer. */
   readonly #deadline: number;
   readonly #answerBy: number;
-  /** Aborts when the caller gives up, or the client closes. */
-  readonly #stop = new Ending();
+  #request: LockRequest | undefined;
 
   constructor(
     private readonly locks: LockSessions,
@@ -47,28 +52,51 @@ export class Waiter {
   }
 
   /** Returns the grant. Queues again after a lost session. */
-  async wait(): Promise<[LockSession, LockRequest]> {
-    const { closing } = this.locks.sessions;
-    const undo = onAbort([this.terms.signal, closing], () => this.#stop.abort());
+  async wait(): Promise<Grant> {
+    const { name, candidate, maxHold, ttl, signal } = this.terms;
+    const undo = signal && onAbort([signal], () => this.#request?.interrupt());
     try {
       for (;;) {
-        const locks = this.locks.find(this.terms.ttl) ?? (await this.#retry(() => this.#open()));
-        const request = await this.#enter(locks);
-        if (request) return [locks, request];
+        const known = this.locks.find(ttl);
+        const locks = known ?? (await this.#open());
+        if (this.#isStopped) throw abortedError();
+        // A session that has ended meanwhile would tell the request nothing.
+        if (known || locks.session.isAlive) {
+          const request = (this.#request = locks.enter(name, candidate, maxHold));
+          try {
+            await this.#contend(locks, request);
+            if (!request.over.aborted && locks.lasts(request)) return { locks, request };
+            if (request.loss === OVERDUE)
+              throw new WarlockError('lost', `${name}: ${OVERDUE.reason}`);
+          } catch (error) {
+            if (hasCode(error, 'NOSESSION')) locks.session.lose('the cluster no longer has it');
+            if (locks.session.isAlive) {
+              locks.abandon(request);
+              throw error;
+            }
+          }
+          locks.abandon(request);
+        }
         const { failure } = locks.session;
         if (failure?.code === 'NOPERM') throw failure;
         if (performance.now() >= this.#answerBy) throw this.#unavailable();
       }
     } catch (error) {
-      if (this.#stop.aborted) throw closing.aborted ? closedError() : abortedError();
+      if (this.#isStopped)
+        throw this.locks.sessions.closing.aborted ? closedError() : abortedError();
       throw error instanceof WarlockError ? error.withOutcome('not-executed') : error;
     } finally {
-      undo();
+      undo?.();
     }
   }
 
+  /** Whether the caller has given up, or the client closes. */
+  get #isStopped(): boolean {
+    return this.locks.sessions.closing.aborted || this.terms.signal?.aborted === true;
+  }
+
   get #leftMs(): number {
-    return this.#deadline - performance.now();
+    return this.#deadline === Infinity ? Infinity : this.#deadline - performance.now();
   }
 
   get #hedgeMs(): number {
@@ -79,105 +107,106 @@ export class Waiter {
     return this.#dispatcher.transport.nodes.failure;
   }
 
-  /** Repeats a step through an outage. */
-  async #retry<T>(step: () => Promise<T>): Promise<T> {
-    for (;;) {
-      if (this.#stop.aborted) throw abortedError();
-      try {
-        return await step();
-      } catch (error) {
-        const isFinal = hasCode(error, 'aborted', 'closed', 'other-cluster');
-        if (isFinal || !(error instanceof WarlockError) || error.isPermanent) throw error;
-        if (performance.now() + RETRY_MS >= this.#answerBy) throw error;
-        await pause(RETRY_MS, this.#stop);
+  /** Runs a step with a signal that aborts when the waiter is stopped. */
+  #stoppable<T>(step: (stop: Signal) => Promise<T>): Promise<T> {
+    const stop = new Ending();
+    const undo = onAbort([this.terms.signal, this.locks.sessions.closing], () => stop.abort());
+    return step(stop).finally(undo);
+  }
+
+  /** Pauses before a step is repeated through an outage. Throws an error that is final. */
+  async #recover(error: unknown, signal: Signal): Promise<void> {
+    const isFinal = hasCode(error, 'aborted', 'closed', 'other-cluster');
+    if (isFinal || !(error instanceof WarlockError) || error.isPermanent) throw error;
+    if (performance.now() + RETRY_MS >= this.#answerBy) throw error;
+    await pause(RETRY_MS, signal);
+  }
+
+  #open(): Promise<LockSession> {
+    return this.#stoppable(async (stop) => {
+      while (!stop.aborted) {
+        try {
+          const opening = this.locks.open(this.terms.ttl, { hedgeMs: this.#hedgeMs });
+          const opened = await within(this.#answerBy - performance.now(), opening, stop);
+          if (!opened) throw this.#unavailable();
+          return opened;
+        } catch (error) {
+          await this.#recover(error, stop);
+        }
       }
-    }
-  }
-
-  async #open(): Promise<LockSession> {
-    const opening = this.locks.open(this.terms.ttl, { hedgeMs: this.#hedgeMs });
-    const opened = await within(this.#answerBy - performance.now(), opening, this.#stop);
-    if (!opened) throw this.#unavailable();
-    return opened;
-  }
-
-  /** Returns the granted request, or undefined if it has ended with its session or by force. */
-  async #enter(locks: LockSession): Promise<LockRequest | undefined> {
-    if (this.#stop.aborted) throw abortedError();
-    const { name, candidate, maxHold } = this.terms;
-    const [request, over] = [locks.enter(name, candidate, maxHold), new Ending()];
-    const undo = onAbort([this.#stop, locks.session.signal], () => {
-      over.abort();
-      request.news.abort();
+      throw abortedError();
     });
-    try {
-      await this.#contend(locks, request, over);
-      if (!over.aborted && locks.lasts(request)) return request;
-      if (request.loss === OVERDUE) throw new WarlockError('lost', `${name}: ${OVERDUE.reason}`);
-    } catch (error) {
-      if (hasCode(error, 'NOSESSION')) locks.session.lose('the cluster no longer has it');
-      if (locks.session.isAlive) {
-        locks.abandon(request);
-        throw error;
-      }
-    } finally {
-      undo();
-    }
-    locks.abandon(request);
-    return undefined;
   }
 
-  /** Returns when the request is granted or lost, or `over` has aborted. */
-  async #contend(locks: LockSession, request: LockRequest, over: Ending): Promise<void> {
-    const isDone = () => over.aborted || request.token !== 0 || request.loss !== undefined;
+  /** Returns when the request is granted, lost or interrupted. */
+  async #contend(locks: LockSession, request: LockRequest): Promise<void> {
     let answerBy = this.#answerBy;
-    do {
-      request.news = new Ending();
-      const reply = await this.#retry(() => this.#acquire(locks, request, answerBy, over));
-      const [token, logTime = 0] = (Array.isArray(reply) ? reply : [reply]) as number[];
-      if (typeof token === 'number') locks.grant(request, token, logTime);
+    for (;;) {
+      const sent = this.#acquire(locks, request, answerBy);
+      let reply: Reply;
+      try {
+        reply = await sent.result.promise;
+      } catch (error) {
+        if (sent.doubts > 0) locks.doubt(request);
+        await this.#recover(error, request.over);
+        if (request.loss) return;
+        continue;
+      }
+      if (sent.doubts > 0) locks.doubt(request);
+      if (typeof reply === 'number') locks.grant(request, reply, 0);
+      if (Array.isArray(reply)) locks.grant(request, reply[0] as number, reply[1] as number);
       if (reply !== 'QUEUED') break;
+      locks.noteQueued();
       answerBy = this.#deadline + ANSWER_MS;
-      while (!request.news.aborted && this.#leftMs > 0) await pause(this.#leftMs, request.news);
-    } while (!isDone() && this.#leftMs > 0);
-    if (isDone()) return;
-    const limits = { deadline: answerBy, hedgeMs: this.#hedgeMs, signal: over };
+      // The session keeps Node from exiting.
+      while (!request.news.aborted && this.#leftMs > 0)
+        await pause(this.#leftMs, request.news, true);
+      if (isDone(request) || this.#leftMs <= 0) break;
+      request.news = new Ending();
+    }
+    if (!isDone(request)) await this.#leave(locks, request, answerBy);
+  }
+
+  /** Ends a wait whose time is over. Throws, unless the request is done in the last moment. */
+  async #leave(locks: LockSession, request: LockRequest, deadline: number): Promise<void> {
+    const limits = { deadline, hedgeMs: this.#hedgeMs, signal: request.over };
     if (this.terms.wait > 0) {
       // Only an answer shows that the lock is busy, and not the cluster unavailable.
-      const token = await this.#dispatcher.send(
-        ['LOCK.CANCEL', request.name, request.owner],
-        limits,
-      );
+      const cancel = ['LOCK.CANCEL', request.name, request.owner];
+      const token = await this.#dispatcher.send(cancel, limits);
       if (typeof token === 'number' && !request.hold) locks.grant(request, token, 0);
-      if (isDone()) return;
+      if (isDone(request)) return;
       if (token === null) locks.forget(request);
     } else {
       locks.forget(request);
     }
-    const detail = await this.#describeHolder({ ...limits, signal: this.#stop });
+    const detail = await this.#stoppable((signal) => this.#describeHolder({ ...limits, signal }));
     throw new WarlockError('lock-held', detail, 'not-executed', 409);
   }
 
-  async #acquire(locks: LockSession, request: LockRequest, answerBy: number, signal: Ending) {
+  #acquire(locks: LockSession, request: LockRequest, answerBy: number): Request {
     const { wait, mode, also } = this.terms;
-    const head = ['LOCK.ACQUIRE', request.name, request.owner, 'SESSION', `${locks.session.id}`];
-    const hold = request.hold ? ['HOLD', `${request.hold.ms}`] : [];
-    const others = also.length > 0 ? ['ALSO', ...also] : [];
     const build = () => {
-      const leftMs = wait === Infinity ? 0 : Math.max(Math.ceil(this.#leftMs), 1);
-      return [...head, ...mode, ...(wait > 0 ? ['QUEUE', `${leftMs}`] : []), ...hold, ...others];
+      const words: Command = [
+        'LOCK.ACQUIRE',
+        request.name,
+        request.owner,
+        'SESSION',
+        `${locks.session.id}`,
+      ];
+      if (wait === Infinity) words.push('QUEUE', '0');
+      else if (wait > 0) words.push('QUEUE', `${Math.max(Math.ceil(this.#leftMs), 1)}`);
+      if (request.hold) words.push('HOLD', `${request.hold.ms}`);
+      if (mode.length > 0) words.push(...mode);
+      return also.length > 0 ? words.concat('ALSO', also) : words;
     };
     const deadline = wait === Infinity ? undefined : answerBy;
-    const sent = this.#dispatcher.submit(build, { deadline, hedgeMs: this.#hedgeMs, signal });
-    try {
-      return await sent.promise;
-    } finally {
-      if (sent.doubts > 0) locks.doubt(request);
-    }
+    const limits = { deadline, hedgeMs: this.#hedgeMs, signal: request.over };
+    return this.#dispatcher.submit(build, limits, wait > 0 && locks.isContended);
   }
 
   /** Names the oldest holder of the first name that has one, if that is found out in time. */
-  async #describeHolder(limits: { deadline: number; signal: Ending }): Promise<string> {
+  async #describeHolder(limits: { deadline: number; signal: Signal }): Promise<string> {
     const names = [this.terms.name, ...this.terms.also];
     const describe = async (name: string) => {
       const info: Reply = await this.#dispatcher.read(toCommand(['LOCK.INFO', name]), limits);
@@ -187,4 +216,8 @@ export class Waiter {
     const found = await Promise.all(names.map((it) => describe(it).catch(() => undefined)));
     return found.find(Boolean) ?? `${names.join(' or ')} is held`;
   }
+}
+
+function isDone(request: LockRequest): boolean {
+  return request.over.aborted || request.token !== 0 || request.loss !== undefined;
 }

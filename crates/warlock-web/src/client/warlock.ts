@@ -23,9 +23,11 @@ import { nodeProcess } from './system.js';
 import type { Transport } from './transport.js';
 import { loadHttp, loadResp } from './transports.js';
 import { isResp } from './urls.js';
-import { toCommand, toText, type Reply, type Word } from './values.js';
+import { toCommand, toFlatCommand, toText, type Reply, type Word } from './values.js';
 
 const CLOSE_MS = 1000;
+
+const LOCK_OPTIONS = 'wait ttl shared permits also maxHold signal';
 
 /** A node does not queue these commands, so they would act on the shared connection. */
 const CONTROLS_TRANSACTION = /^(multi|exec|discard|watch|reset|quit)$/i;
@@ -190,7 +192,7 @@ export class Warlock {
 
   /** Executes any command on data exactly once. A blocking command does not wait. */
   async command(...args: Word[]): Promise<Reply> {
-    return this.#calls.command(toCommand(args.flat())).catch((error: unknown) => {
+    return this.#calls.command(toFlatCommand(args)).catch((error: unknown) => {
       if (!(error instanceof WarlockError && error.code === 'ERR')) throw error;
       if (error.outcome !== 'not-executed') throw error;
       const detail = `${error.detail} (a command that is not about data needs read())`;
@@ -220,7 +222,7 @@ export class Warlock {
    * executed as by `command`.
    */
   async read(...args: Word[]): Promise<Reply> {
-    return this.#calls.read(toCommand(args.flat()));
+    return this.#calls.read(toFlatCommand(args));
   }
 
   /** Opens a session, which renews itself until it is closed or lost. */
@@ -238,7 +240,7 @@ export class Warlock {
    * Locks with the same `ttl` share a session, whose stream tells of grants and losses.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    checkOptions('lock', options, 'wait ttl shared permits also maxHold signal');
+    checkOptions('lock', options, LOCK_OPTIONS);
     return Lock.acquire(this.#locker, name, options);
   }
 
@@ -253,36 +255,49 @@ export class Warlock {
    * release. If `work` throws, a write fails or the lock is `lost`, nothing is written. The
    * `outcome` of an error tells what became of the writes.
    */
-  section<T>(name: string, work: (section: Section) => Promise<T> | T, options?: LockOptions) {
-    return this.#hold('section', name, work, options, async (lock) => {
-      const section = new Section(lock, this.#locker.catalog, { ...options });
+  async section<T>(
+    name: string,
+    work: (section: Section) => Promise<T> | T,
+    options?: LockOptions,
+  ): Promise<T> {
+    const { catalog } = this.#locker;
+    const granted = this.#lockFor('section', name, work, options);
+    // The first read needs the catalog, which can share the round trip of the lock.
+    if (!catalog.isLoaded) catalog.load().catch(() => undefined);
+    const lock = await granted;
+    try {
+      const section = new Section(lock, catalog, { ...options });
       const result = finished(await work(section));
       await section.commit();
       return result;
-    });
+    } catch (error) {
+      return releaseAndThrow(lock, error);
+    }
   }
 
   /** Runs `work` under a lock. Fails with `lost` if the lock was lost meanwhile. */
-  withLock<T>(name: string, work: (lock: Lock) => Promise<T> | T, options?: LockOptions) {
-    return this.#hold('withLock', name, work, options, async (lock) => {
-      const result = finished(await work(lock));
-      // The work was done under the lock, so a failed release must not make it look undone.
-      const failure = await lock.release().catch((error: unknown) => error);
-      if (hasCode(failure, 'lost')) throw lock.lostError('executed');
-      return result;
-    });
+  async withLock<T>(
+    name: string,
+    work: (lock: Lock) => Promise<T> | T,
+    options?: LockOptions,
+  ): Promise<T> {
+    const lock = await this.#lockFor('withLock', name, work, options);
+    let result: T;
+    try {
+      result = finished(await work(lock));
+    } catch (error) {
+      return releaseAndThrow(lock, error);
+    }
+    // The work was done under the lock, so a failed release must not make it look undone.
+    const failure = await lock.release().catch((error: unknown) => error);
+    if (hasCode(failure, 'lost')) throw lock.lostError('executed');
+    return result;
   }
 
-  async #hold<T>(
-    call: string,
-    name: string,
-    work: unknown,
-    options: LockOptions | undefined,
-    run: (lock: Lock) => Promise<T>,
-  ): Promise<T> {
+  #lockFor(call: string, name: string, work: unknown, options?: LockOptions): Promise<Lock> {
     if (typeof work !== 'function') throw new TypeError(`call ${call}(name, function, options)`);
-    const lock = await this.lock(name, options);
-    return run(lock).finally(() => lock.release().catch(() => undefined));
+    if (options !== undefined) checkOptions('lock', options, LOCK_OPTIONS);
+    return Lock.acquire(this.#locker, name, options ?? {});
   }
 
   /**
@@ -319,7 +334,7 @@ export class Warlock {
   }
 
   #write(args: Word[]): Promise<Reply> {
-    return this.#calls.command(toCommand(args.flat()), undefined, false);
+    return this.#calls.command(toFlatCommand(args), undefined, false);
   }
 
   #needGateways(): HttpTransport {
@@ -328,7 +343,13 @@ export class Warlock {
   }
 }
 
+async function releaseAndThrow(lock: Lock, error: unknown): Promise<never> {
+  await lock.release().catch(() => undefined);
+  throw error;
+}
+
 function finished<T>(result: T): T {
+  if (typeof result !== 'object') return result;
   if (!/Generator]$/.test(Object.prototype.toString.call(result))) return result;
   throw new TypeError('a generator would run after the release: take the lock inside of it');
 }

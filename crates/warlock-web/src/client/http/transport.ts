@@ -7,7 +7,7 @@ import { checkFeatureVersion, WarlockError, type Problem } from '../error.js';
 import type { FeedOptions, FeedSource } from '../feed.js';
 import type { Endpoint, Nodes } from '../nodes.js';
 import { nodeProcess } from '../system.js';
-import { isAbort, type Attempt, type KeyPage, type Operation } from '../transport.js';
+import { isAbort, type Exchange, type KeyPage, type Operation } from '../transport.js';
 import type { SessionEvent, Settings, Stream, Transport, Watch } from '../transport.js';
 import type { Reply } from '../values.js';
 import { HttpFeed } from './feed.js';
@@ -83,8 +83,11 @@ export class HttpTransport implements Transport {
     this.http.keepsToCluster = true;
   }
 
-  execute(endpoint: Endpoint, attempt: Attempt): Promise<Reply[]> {
-    return this.#send(endpoint, attempt.build(), attempt.over);
+  execute(endpoint: Endpoint, exchange: Exchange): void {
+    this.#send(endpoint, exchange.build(), exchange.over).then(
+      (replies) => exchange.resolve(replies),
+      (error: unknown) => exchange.reject(error),
+    );
   }
 
   watch(endpoint: Endpoint, watch: Watch): Stream {

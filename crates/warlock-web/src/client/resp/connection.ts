@@ -1,6 +1,7 @@
 /** One connection to a client port. A connection does not keep Node from exiting. */
 
-import { Deferred } from '../../util.js';
+import type { Receiver } from '../../util.js';
+import { performance } from '../clock.js';
 import { describeCause, WarlockError } from '../error.js';
 import type { Endpoint } from '../nodes.js';
 import { builtin, nodeProcess, type NetSocket, type Pems } from '../system.js';
@@ -9,6 +10,14 @@ import type { Command, Reply } from '../values.js';
 import { decodeResp, type Decoding } from './decoder.js';
 
 const KEEP_ALIVE_MS = 15_000;
+
+/** The most bytes of one read, and of the text that is joined for a write. */
+const CHUNK_BYTES = 64 * 1024;
+
+const { Buffer } = builtin('buffer');
+
+/** All connections read into this buffer, because the decoder keeps nothing of it. */
+const received = new Uint8Array(CHUNK_BYTES);
 
 /** The status that a gateway gives to each code. Any other error is a mistake, with 400. */
 const STATUSES: Record<string, number> = {
@@ -32,7 +41,7 @@ const STATUSES: Record<string, number> = {
 interface Batch {
   count: number;
   replies: Reply[];
-  done: Deferred<Reply[]>;
+  done: Receiver<Reply[]>;
 }
 
 export class Connection {
@@ -41,15 +50,16 @@ export class Connection {
   readonly #socket: NetSocket;
   readonly #batches: Batch[] = [];
   #error: WarlockError | undefined;
-  #isCorked = false;
+  /** What the next write sends: the parts, and then the text. */
+  readonly #parts: (string | Uint8Array)[] = [];
+  #text = '';
+  #isWriteDue = false;
   #heardAt = 0;
 
   constructor(
     readonly endpoint: Endpoint,
     pems: Pems | undefined,
   ) {
-    const options = { ...socketOptions(endpoint), ...pems };
-    const socket = builtin(isTls(endpoint.url) ? 'tls' : 'net').connect(options);
     const decoding: Decoding = {
       open: [],
       utf8: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }),
@@ -57,17 +67,19 @@ export class Connection {
       onReply: (reply) => this.#receive(reply),
       onPush: (message) => this.onPush?.(message),
     };
-    socket.setNoDelay(true);
-    socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    socket.unref();
-    socket.on('data', (chunk: Uint8Array) => {
+    const callback = (length: number) => {
       this.#heardAt = performance.now();
       try {
-        decodeResp(decoding, chunk);
+        decodeResp(decoding, received, length);
       } catch (error) {
         this.#fail(`does not answer as a client port does (${String(error)})`);
       }
-    });
+    };
+    const options = { ...socketOptions(endpoint), ...pems, onread: { buffer: received, callback } };
+    const socket = builtin(isTls(endpoint.url) ? 'tls' : 'net').connect(options);
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, KEEP_ALIVE_MS);
+    socket.unref();
     socket.on('error', (error: unknown) => {
       const { code, isUntrusted } = describeCause(error);
       const advice = isUntrusted
@@ -88,46 +100,60 @@ export class Connection {
     return this.#batches.length > 0 ? performance.now() - this.#heardAt : 0;
   }
 
-  /** Commands of one turn of the event loop share a write. A reply may be an error. */
+  /** A reply may be an error. */
   send(commands: Command[]): Promise<Reply[]> {
-    if (this.#error) return Promise.reject(this.#error.withOutcome('not-executed'));
-    if (commands.length === 0) return Promise.resolve([]);
-    const done = new Deferred<Reply[]>();
-    if (this.#batches.length === 0) this.#heardAt = performance.now();
-    this.#batches.push({ count: commands.length, replies: [], done });
-    this.#write(commands);
-    return done.promise;
+    return new Promise((resolve, reject) => this.submit(commands, { resolve, reject }));
+  }
+
+  /** Commands of one turn of the event loop share a write, unless the first one is alone. */
+  submit(commands: Command[], done: Receiver<Reply[]>): void {
+    if (this.#error) return done.reject(this.#error.withOutcome('not-executed'));
+    if (commands.length === 0) return done.resolve([]);
+    const isIdle = this.#batches.push({ count: commands.length, replies: [], done }) === 1;
+    if (isIdle) this.#heardAt = performance.now();
+    this.#encode(commands);
+    if (this.#isWriteDue) return;
+    this.#isWriteDue = true;
+    if (isIdle && commands.length === 1) this.#write();
+    else nodeProcess!.nextTick(this.#write);
   }
 
   close(): void {
     this.#fail('has lost its connection');
   }
 
-  #write(commands: Command[]): void {
-    const [socket, { Buffer }] = [this.#socket, builtin('buffer')];
-    if (!this.#isCorked) {
-      this.#isCorked = true;
-      socket.cork();
-      nodeProcess!.nextTick(() => {
-        this.#isCorked = false;
-        socket.uncork();
-      });
-    }
-    let text = '';
-    for (const command of commands) {
+  #encode(commands: Command[]): void {
+    let text = this.#text;
+    for (let index = 0; index < commands.length; index += 1) {
+      const command = commands[index]!;
       text += `*${command.length}\r\n`;
-      for (const arg of command) {
-        if (typeof arg === 'string') {
-          text += `$${Buffer.byteLength(arg)}\r\n${arg}\r\n`;
+      for (let at = 0; at < command.length; at += 1) {
+        const arg = command[at]!;
+        const length = typeof arg === 'string' ? Buffer.byteLength(arg) : arg.length;
+        if (typeof arg === 'string' && text.length + length < CHUNK_BYTES) {
+          text += `$${length}\r\n${arg}\r\n`;
         } else {
-          socket.write(`${text}$${arg.length}\r\n`);
-          socket.write(arg);
+          this.#parts.push(`${text}$${length}\r\n`, arg);
           text = '\r\n';
         }
       }
     }
-    socket.write(text);
+    this.#text = text;
   }
+
+  readonly #write = (): void => {
+    const socket = this.#socket;
+    if (this.#parts.length === 0) {
+      socket.write(this.#text);
+    } else {
+      socket.cork();
+      for (const part of this.#parts.splice(0)) socket.write(part);
+      socket.write(this.#text);
+      socket.uncork();
+    }
+    this.#text = '';
+    this.#isWriteDue = false;
+  };
 
   #receive(reply: Reply): void {
     const batch = this.#batches[0];

@@ -4,10 +4,12 @@ import type { Reply } from '../values.js';
 
 /** What a connection has received of its next reply, and where complete ones go. */
 export interface Decoding {
-  /** The start of a line. */
+  /** The first character of a line that is not complete, and those after it. */
+  type?: string;
   line?: string;
-  /** The start of a string, with space for its line end. */
-  bulk?: { type: string; bytes: Uint8Array; filled: number } | undefined;
+  /** The string whose bytes come next. `bytes` collects its pieces, with its line end. */
+  bulk?:
+    { type: string; length: number; bytes: Uint8Array | undefined; filled: number } | undefined;
   /** The arrays and maps that are not complete, the innermost last. */
   open: { type: string; length: number; items: Reply[] }[];
   /** A decoder of UTF-8 that throws, and keeps a byte order mark. */
@@ -17,41 +19,61 @@ export interface Decoding {
   onPush(message: Reply[]): void;
 }
 
-/** Throws if the bytes are not RESP3. The standby thread runs this function's source. */
-export function decodeResp(state: Decoding, chunk: Uint8Array): void {
+/**
+ * Reads the first `end` bytes of `chunk`, and keeps no reference to them. Throws if they are not
+ * RESP3. The standby thread runs this function's source.
+ */
+export function decodeResp(state: Decoding, chunk: Uint8Array, end = chunk.length): void {
   const LINE_LENGTH_MAX = 1024 * 1024;
   const BULK_BYTES_MAX = 1024 * 1024 * 1024;
   const DEPTH_MAX = 1024;
-  for (let index = 0; index < chunk.length;) {
+  /** Up to this length, a loop reads ASCII faster than a call of the decoder does. */
+  const SHORT_BYTES_MAX = 12;
+  for (let index = 0; index < end;) {
     let value: Reply;
-    if (state.bulk) {
-      const bulk = state.bulk;
-      const piece = chunk.subarray(index, index + bulk.bytes.length - bulk.filled);
-      // For a string that is whole in this chunk, `bytes` is a view of the chunk.
-      if (bulk.bytes.buffer !== chunk.buffer) bulk.bytes.set(piece, bulk.filled);
-      bulk.filled += piece.length;
-      index += piece.length;
-      if (bulk.filled < bulk.bytes.length) return;
-      state.bulk = undefined;
-      const bytes = bulk.bytes.subarray(bulk.type === '=' ? 'txt:'.length : 0, -2);
-      try {
-        value = state.utf8.decode(bytes);
-      } catch {
-        value = new Uint8Array(bytes);
+    const { bulk } = state;
+    if (bulk) {
+      let bytes = chunk;
+      let start = index;
+      index = Math.min(index + bulk.length + 2 - bulk.filled, end);
+      if (index - start < bulk.length + 2) {
+        bytes = bulk.bytes ??= new Uint8Array(bulk.length + 2);
+        bytes.set(chunk.subarray(start, index), bulk.filled);
+        bulk.filled += index - start;
+        if (bulk.filled < bytes.length) return;
+        start = 0;
       }
-      if (bulk.type === '!') value = state.toError(new TextDecoder().decode(bytes));
+      state.bulk = undefined;
+      const stop = start + bulk.length;
+      if (bulk.type === '=') start += 'txt:'.length;
+      let at = start;
+      value = '';
+      if (bulk.length <= SHORT_BYTES_MAX) {
+        while (at < stop && bytes[at]! < 128) value += String.fromCharCode(bytes[at++]!);
+      }
+      try {
+        if (at < stop) value = state.utf8.decode(bytes.subarray(start, stop));
+      } catch {
+        value = new Uint8Array(bytes.subarray(start, stop));
+      }
+      if (bulk.type === '!') {
+        value = state.toError(new TextDecoder().decode(bytes.subarray(start, stop)));
+      }
     } else {
-      let line = state.line ?? '';
-      while (index < chunk.length && chunk[index] !== 10)
-        line += String.fromCharCode(chunk[index++]!);
-      if (line.length > LINE_LENGTH_MAX) throw new Error('a line is too long');
-      state.line = index === chunk.length ? line : '';
-      if (index++ === chunk.length) return;
-      const type = line.charAt(0);
-      let text = line.slice(1, -1);
-      const number = Number(text);
+      const type = state.type || String.fromCharCode(chunk[index++]!);
+      let text = state.line ?? '';
+      let isAscii = !text;
+      for (let byte; index < end && (byte = chunk[index]!) !== 10; index += 1) {
+        if (byte > 127) isAscii = false;
+        if (byte !== 13) text += String.fromCharCode(byte);
+      }
+      if (text.length >= LINE_LENGTH_MAX) throw new Error('a line is too long');
+      state.type = index === end ? type : '';
+      state.line = index === end ? text : '';
+      if (index++ === end) return;
+      const number = type === '+' || type === '-' || text === '' ? NaN : Number(text);
       if (type === '+' || type === '-') {
-        if (/[^ -~]/.test(text)) {
+        if (!isAscii) {
           text = new TextDecoder().decode(Uint8Array.from(text, (it) => it.charCodeAt(0)));
         }
         value = type === '+' ? text : state.toError(text);
@@ -61,15 +83,15 @@ export function decodeResp(state: Decoding, chunk: Uint8Array): void {
         value = Number.isFinite(number) ? number : text;
       } else if (type === '#') {
         value = text === 't';
-      } else if (type === '_' || (text === '-1' && '$*'.includes(type))) {
+      } else if (type === '_' || (number === -1 && (type === '$' || type === '*'))) {
         value = null;
-      } else if (!/^[$=!*~>%]\d+\r$/.test(line) || number > BULK_BYTES_MAX) {
+      } else if (number >>> 0 !== number || number > BULK_BYTES_MAX) {
         throw new Error('a line has no known type or length');
-      } else if ('$=!'.includes(type)) {
-        const end = index + number + 2;
-        const bytes = end <= chunk.length ? chunk.subarray(index, end) : new Uint8Array(number + 2);
-        state.bulk = { type, bytes, filled: 0 };
+      } else if (type === '$' || type === '=' || type === '!') {
+        state.bulk = { type, length: number, bytes: undefined, filled: 0 };
         continue;
+      } else if (type !== '*' && type !== '>' && type !== '%' && type !== '~') {
+        throw new Error('a line has no known type or length');
       } else if (number > 0) {
         const length = type === '%' ? 2 * number : number;
         if (state.open.push({ type, length, items: [] }) <= DEPTH_MAX) continue;
@@ -81,7 +103,7 @@ export function decodeResp(state: Decoding, chunk: Uint8Array): void {
       }
     }
     for (;;) {
-      const parent = state.open[state.open.length - 1];
+      const parent = state.open.at(-1);
       if (!parent) {
         state.onReply(value);
         break;

@@ -1,13 +1,21 @@
 /** The transport to client ports, for `redis://` and `rediss://`. Only in Node. */
 
-import { Ending, isRecord, onAbort, type Signal } from '../../util.js';
+import { Ending, isRecord, onAbort, type Receiver, type Signal } from '../../util.js';
+import { performance } from '../clock.js';
 import type { Credentials } from '../credentials.js';
 import { Dispatcher } from '../dispatcher.js';
 import { abortedError, checkFeatureVersion, WarlockError } from '../error.js';
 import type { FeedOptions, FeedSource } from '../feed.js';
 import type { Endpoint, Nodes } from '../nodes.js';
 import { nodeProcess } from '../system.js';
-import type { Attempt, KeyPage, Operation, SessionChange, SessionEvent } from '../transport.js';
+import type {
+  Exchange,
+  KeyPage,
+  Lane,
+  Operation,
+  SessionChange,
+  SessionEvent,
+} from '../transport.js';
 import { isAbort, isTransaction, type Settings, type Stream } from '../transport.js';
 import type { Transport, Watch } from '../transport.js';
 import { parseUrls } from '../urls.js';
@@ -22,8 +30,10 @@ interface Shared {
   ready: Promise<Connection>;
   connection?: Connection;
   closing: Ending;
-  /** The attempts that still need their replies. */
+  /** The exchanges that still need their replies. */
   users: number;
+  /** Whether the connection takes no further exchange, and closes after its last one. */
+  isRetired: boolean;
   openedAt: number;
 }
 
@@ -35,7 +45,8 @@ export class RespTransport implements Transport {
   readonly closing = new AbortController();
   cluster: string | undefined;
   readonly #discover: boolean;
-  readonly #shared = new Map<Endpoint, Shared>();
+  readonly #lanes = { common: new Map<Endpoint, Shared>(), queueing: new Map<Endpoint, Shared>() };
+  readonly #scans = new Dispatcher(this);
 
   constructor(settings: Settings) {
     if (!nodeProcess) throw new TypeError('a page cannot use redis://: give the URL of a gateway');
@@ -51,8 +62,10 @@ export class RespTransport implements Transport {
 
   async start(): Promise<void> {
     const { hedgeMs, timeoutMs } = this;
-    const greet = (endpoint: Endpoint, over: Signal) =>
-      this.execute(endpoint, { build: () => [], over, isExclusive: false });
+    const greet = (endpoint: Endpoint, over: Ending) =>
+      new Promise<Reply[]>((resolve, reject) =>
+        this.execute(endpoint, { lane: 'common', over, build: () => [], resolve, reject }),
+      );
     await this.nodes.race(greet, { hedgeMs, timeoutMs }).catch((error: unknown) => {
       throw error instanceof WarlockError ? error.withOutcome('not-executed') : error;
     });
@@ -62,28 +75,11 @@ export class RespTransport implements Transport {
     // Each connection checks the cluster when it is opened.
   }
 
-  async execute(endpoint: Endpoint, attempt: Attempt): Promise<Reply[]> {
-    const shared = attempt.isExclusive ? this.#open(endpoint) : this.#share(endpoint);
-    let isUser = true;
-    const leave = (isAnswered: boolean) => {
-      if (!isUser) return;
-      [isUser, shared.users] = [false, shared.users - 1];
-      if (!isAnswered && this.#shared.get(endpoint) === shared) this.#shared.delete(endpoint);
-      // A node rejects a request that it finds on a closed connection.
-      if (shared.users === 0 && this.#shared.get(endpoint) !== shared) shared.closing.abort();
-    };
-    shared.users += 1;
-    const undo = onAbort([attempt.over], () => leave(false));
-    try {
-      const connection = shared.connection ?? (await shared.ready);
-      const operations = isUser ? attempt.build() : [];
-      const replies = await connection.send(operations.flatMap(commandsOf));
-      leave(true);
-      return repliesTo(operations, replies);
-    } finally {
-      undo();
-      leave(false);
-    }
+  execute(endpoint: Endpoint, exchange: Exchange): void {
+    const shared = this.#share(endpoint, exchange.lane);
+    const use = new Use(shared, exchange);
+    if (shared.connection) return use.send(shared.connection);
+    shared.ready.then((it) => use.send(it)).catch((error: unknown) => use.reject(error));
   }
 
   watch(endpoint: Endpoint, watch: Watch): Stream {
@@ -125,7 +121,7 @@ export class RespTransport implements Transport {
   async listKeys(prefix: string, cursor = '0'): Promise<KeyPage> {
     const pattern = `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`;
     const scan = toCommand(['SCAN', cursor, 'MATCH', pattern, 'COUNT', SCAN_COUNT]);
-    const [next, keys] = (await new Dispatcher(this).read(scan)) as [string, KeyPage['keys']];
+    const [next, keys] = (await this.#scans.read(scan)) as [string, KeyPage['keys']];
     return { keys, cursor: next === '0' ? undefined : next };
   }
 
@@ -174,22 +170,72 @@ export class RespTransport implements Transport {
   }
 
   /** The connection to an endpoint, unless that is silent: a firewall may have forgotten it. */
-  #share(endpoint: Endpoint): Shared {
-    const known = this.#shared.get(endpoint);
-    if (known && !known.connection?.isClosed) {
+  #share(endpoint: Endpoint, lane: Lane): Shared {
+    if (lane === 'exclusive') return this.#open(endpoint, true);
+    const known = this.#lanes[lane].get(endpoint);
+    if (known && !known.isRetired && !known.connection?.isClosed) {
       const silentMs = known.connection?.silentMs ?? performance.now() - known.openedAt;
       if (silentMs < this.hedgeMs) return known;
     }
-    const shared = this.#open(endpoint);
-    this.#shared.set(endpoint, shared);
+    if (known) retire(known);
+    const shared = this.#open(endpoint, false);
+    this.#lanes[lane].set(endpoint, shared);
+    shared.closing.add(() => {
+      if (this.#lanes[lane].get(endpoint) === shared) this.#lanes[lane].delete(endpoint);
+    });
     return shared;
   }
 
-  #open(endpoint: Endpoint): Shared {
+  #open(endpoint: Endpoint, isRetired: boolean): Shared {
     const closing = new Ending();
     const ready = this.connect(endpoint, closing).then((it) => (shared.connection = it));
-    const shared: Shared = { ready, closing, users: 0, openedAt: performance.now() };
+    const shared: Shared = { ready, closing, users: 0, isRetired, openedAt: performance.now() };
     return shared;
+  }
+}
+
+/** A node rejects a request that it finds on a closed connection. */
+function retire(shared: Shared): void {
+  shared.isRetired = true;
+  if (shared.users === 0) shared.closing.abort();
+}
+
+/** An exchange on a shared connection. One that ends without its replies retires the connection. */
+class Use implements Receiver<Reply[]> {
+  #isOver = false;
+  /** The operations, if a transaction is among them. */
+  #operations: Operation[] | undefined;
+
+  constructor(
+    private readonly shared: Shared,
+    private readonly exchange: Exchange,
+  ) {
+    shared.users += 1;
+    exchange.over.add(() => this.#leave(false));
+  }
+
+  send(connection: Connection): void {
+    if (this.#isOver) return;
+    const operations = this.exchange.build();
+    if (operations.some(isTransaction)) this.#operations = operations;
+    connection.submit(this.#operations?.flatMap(commandsOf) ?? (operations as Command[]), this);
+  }
+
+  resolve(replies: Reply[]): void {
+    this.#leave(true);
+    this.exchange.resolve(this.#operations ? repliesTo(this.#operations, replies) : replies);
+  }
+
+  reject(error: unknown): void {
+    this.#leave(false);
+    this.exchange.reject(error);
+  }
+
+  #leave(isAnswered: boolean): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.shared.users -= 1;
+    if (!isAnswered || this.shared.isRetired) retire(this.shared);
   }
 }
 
@@ -210,7 +256,7 @@ function repliesTo(operations: Operation[], replies: Reply[]): Reply[] {
 }
 
 function changeOf(push: Reply[]): SessionChange {
-  const [, , kind, owner, token, time, cause, by, reason] = push as string[];
+  const { 2: kind, 3: owner, 4: token, 5: time, 6: cause, 7: by, 8: reason } = push as string[];
   return {
     kind: kind as SessionChange['kind'],
     owner: toText(owner ?? ''),
