@@ -11,7 +11,7 @@ import math
 from _queue import Empty, SimpleQueue
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -26,6 +26,8 @@ from .runtime import CHECK_INTERVAL, Runtime, Signal, resolve
 REQUEST_BYTES_MAX = 8 * 1024
 # Further requests wait here. Otherwise a slow node would get them all again with each attempt.
 UNANSWERED_MAX = 128
+# If a woken caller takes longer to run, as beside a thread that computes, all others are woken.
+PASS_SECONDS_MAX = 0.002
 # In place of a reply.
 PENDING, WITHDRAWN = object(), object()
 
@@ -43,6 +45,12 @@ class Exchange:
         self.request, self.sent_at, self.deadline = request, time, deadline
         self.reply: Any = PENDING
         self.wake: Callable[[], object] | None = None
+
+
+def wake_all(exchanges: Iterable[Exchange]) -> None:
+    for exchange in exchanges:
+        if wake := exchange.wake:
+            wake()
 
 
 class Channel(ABC):
@@ -81,13 +89,16 @@ class Channel(ABC):
         if self.failure or not self._receiving.acquire(False):
             return
         try:
+            waiting = []
             for reply in self.connection.receive():
                 if not self._unanswered:
                     raise ConnectionError("it sent a reply to no request")
                 exchange = self._unanswered.popleft()
                 exchange.reply = reply
                 if exchange.wake:
-                    self._deliver(exchange)
+                    waiting.append(exchange)
+            if waiting:
+                self._deliver(waiting)
         except BaseException as error:  # noqa: BLE001
             return self._break(error)
         self._receiving.release()
@@ -109,16 +120,16 @@ class Channel(ABC):
         if self.is_started:
             self.connection.shut_down()
         self.opened.notify()
-        self._wake_all()
+        wake_all(self._waiting())
 
-    @abstractmethod
-    def _deliver(self, exchange: Exchange) -> None:
-        """Wakes a caller whose reply has arrived."""
+    def _deliver(self, exchanges: list[Exchange]) -> None:
+        """Wakes callers whose replies have arrived."""
+        wake_all(exchanges)
 
-    def _wake_all(self) -> None:
-        for exchange in self._unsent.copy() + self._unanswered.copy():
-            if wake := exchange.wake:
-                wake()
+    def _waiting(self) -> deque[Exchange]:
+        """The exchanges without a reply, the latest last."""
+        unsent = self._unsent.copy()  # First, so that a write in between hides none.
+        return self._unanswered.copy() + unsent
 
     def _time_left(self, exchange: Exchange, timeout: float) -> float:
         """Seconds for which a caller without a reply may go on waiting. Raises after a failure."""
@@ -172,26 +183,28 @@ class Channel(ABC):
 
 
 class ThreadChannel(Channel):
-    """Callers that were woken for their replies are likely to send again.
+    """Threads that are woken together would queue for the interpreter, at a high cost.
 
-    So a request waits until more requests are unsent than callers have yet to run. The last of
-    those callers sends the rest, and finds a reader, before it returns to the application.
+    So each caller with a reply wakes the next, before it returns to the application. Their next
+    requests wait until they outnumber the callers that still sleep. The last caller sends the rest,
+    and finds a reader.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self._reader: dict[None, Exchange] = {}  # `setdefault` elects one in a single step.
-        self._woken: set[Exchange] = set()
+        self._answered: deque[Exchange] = deque()  # Their callers have yet to be woken.
+        self._passed_at = 0.0
 
     def start(self, connection: Connection) -> None:
         self._poll = self._poller(connection.descriptor)
         super().start(connection)
 
     async def exchange(self, scheduler: Any, timeout: float, exchange: Exchange) -> Any:
-        reader, woken, unsent = self._reader, self._woken, self._unsent
+        reader, answered, unsent = self._reader, self._answered, self._unsent
         try:
             unsent.append(exchange)
-            if not woken or len(unsent) > len(woken):
+            if not answered or len(unsent) > len(answered):
                 self._flush()
             seconds = CHECK_INTERVAL  # No timeout is shorter.
             while exchange.reply is PENDING:
@@ -212,11 +225,10 @@ class ThreadChannel(Channel):
             if reader.get(None) is exchange:
                 del reader[None]
             exchange.wake = None
-            woken.discard(exchange)
             if exchange.reply is PENDING:
                 self._withdraw(exchange)
-            if not woken and (unsent or self._unanswered):
-                self._hand_over()
+            if answered or unsent or self._unanswered:
+                self._pass_on()
 
     def _poller(self, descriptor: int) -> Callable[[float], object]:
         """A function that waits so many milliseconds for input, and tells if there is any."""
@@ -234,28 +246,35 @@ class ThreadChannel(Channel):
                 return False
         return True
 
-    def _deliver(self, exchange: Exchange) -> None:
-        self._woken.add(exchange)
-        if wake := exchange.wake:
-            wake()
-        else:  # The caller has just left, and others may have left their work to it.
-            self._woken.discard(exchange)
-            self._hand_over()
+    def _deliver(self, exchanges: list[Exchange]) -> None:
+        self._answered += exchanges
+        self._passed_at = now()
+        self._pass_on()
 
-    def _hand_over(self) -> None:
+    def _pass_on(self) -> None:
+        """A caller clears `wake` before it comes here, so whoever is woken will come here too."""
+        is_prompt = (time := now()) < self._passed_at + PASS_SECONDS_MAX
+        self._passed_at = time
+        try:
+            while self._answered:
+                if wake := self._answered.popleft().wake:
+                    wake()
+                    if is_prompt:
+                        return
+        except IndexError:  # Another caller has just woken the last one.
+            pass
         if self._unsent:
             self._flush()
         if not self._reader:
             # The reader with the latest request keeps its job longest.
-            for other in reversed(self._unsent.copy() + self._unanswered.copy()):
+            for other in reversed(self._waiting()):
                 if wake := other.wake:
                     wake()
                     return
 
     def _take_over(self) -> None:
         """Does the work of callers that stand still, such as one that runs a signal handler."""
-        self._woken.clear()
-        self._flush()
+        self._pass_on()
         self.receive()
 
 
@@ -310,10 +329,6 @@ class TaskChannel(Channel):
             if exchange.reply is PENDING:
                 self._withdraw(exchange)
 
-    def _deliver(self, exchange: Exchange) -> None:
-        assert exchange.wake
-        exchange.wake()
-
     def _on_input(self) -> None:
         self.receive()
         if self.failure:
@@ -321,7 +336,7 @@ class TaskChannel(Channel):
 
     def _on_alarm(self) -> None:
         self._alarm_at = math.inf
-        self._wake_all()
+        wake_all(self._waiting())
 
 
 def new_channel(scheduler: object) -> Channel:

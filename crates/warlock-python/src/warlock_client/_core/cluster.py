@@ -42,6 +42,10 @@ def first_error_or_all(replies: list[Any]) -> Any:
     return next(filter(is_error, replies), replies)
 
 
+# The channel of each scheduler.
+Lane = weakref.WeakKeyDictionary[object, Channel]
+
+
 class Batch(NamedTuple):
     """Describes a request that needs a connection to itself."""
 
@@ -64,7 +68,7 @@ class Cluster:
         # A renewal has time to try several nodes.
         longest = min(ttl / 8, timeout / 4, ATTEMPT_TIMEOUT_MAX)
         self.attempt_timeout = max(ATTEMPT_TIMEOUT_MIN, longest)
-        self._channels: weakref.WeakKeyDictionary[object, Channel] = weakref.WeakKeyDictionary()
+        self._lanes = Lane(), Lane()
         self._idle: list[Connection] = []
         self._mutex, self._pid = Mutex(), os.getpid()
         self._discovery_at = now() + DISCOVERY_INTERVAL
@@ -91,10 +95,12 @@ class Cluster:
         source: bytes | Callable[[], bytes],
         retry: Retry,
         batch: Batch | None = None,
+        may_queue: bool = False,
     ) -> Any:
         """Repeats one command or batch until it has a reply, which may be an error.
 
-        A function gives the request anew for each attempt.
+        A function gives the request anew for each attempt. A node holds back its reply to a request
+        that only queues for a lock, so `may_queue` chooses a channel that carries no reads.
         """
         while True:
             node, was_unknown = self.members.current, retry.is_unknown
@@ -103,10 +109,10 @@ class Cluster:
             try:
                 if batch or len(request) > REQUEST_BYTES_MAX:
                     return await self._send_alone(runtime, node, retry, request, batch or Batch())
-                scheduler, time = runtime.scheduler(), now()
-                known = self._channels.get(scheduler)
+                lane, scheduler, time = self._lanes[may_queue], runtime.scheduler(), now()
+                known = lane.get(scheduler)
                 if not (known and self._is_usable(known, node, time)):
-                    known, time = await self._open_channel(runtime, node, retry), now()
+                    known, time = await self._open_channel(runtime, lane, node, retry), now()
                 channel, timeout = known, retry.timeout(self.attempt_timeout)
                 if time > self._discovery_at:
                     self._discovery_at = time + DISCOVERY_INTERVAL
@@ -135,9 +141,10 @@ class Cluster:
         """Closes the idle connections, and the others when their requests end."""
         self._is_closed = True
         with self._mutex:
-            for channel in list(self._channels.values()):
-                channel.retire()
-            self._channels.clear()
+            for lane in self._lanes:
+                for channel in list(lane.values()):
+                    channel.retire()
+                lane.clear()
         with suppress(IndexError):
             while True:
                 self._idle.pop().close()
@@ -149,20 +156,22 @@ class Cluster:
             channel.check()  # A request to a closed connection would have an unknown outcome.
         return not channel.failure and idle < IDLE_MAX
 
-    async def _open_channel(self, runtime: Runtime, node: Node, retry: Retry) -> Channel:
+    async def _open_channel(
+        self, runtime: Runtime, lane: Lane, node: Node, retry: Retry
+    ) -> Channel:
         """Of the callers that need a new channel, one connects for all."""
         self._check_process()
         scheduler, timeout = runtime.scheduler(), retry.timeout(self.attempt_timeout)
         own = new_channel(scheduler)
         try:
             with self._mutex:
-                channel = self._channels.get(scheduler)
+                channel = lane.get(scheduler)
                 if not channel or not (
                     channel.is_opening() or self._is_usable(channel, node, now())
                 ):
                     if channel:
                         channel.retire()
-                    channel = self._channels[scheduler] = own
+                    channel = lane[scheduler] = own
             if channel is own:
                 own.start(await self.connector.connect(runtime, node, timeout, retry.deadline))
                 return own

@@ -1,8 +1,5 @@
 """Converts arguments and replies as the installed redis-py does."""
 
-import math
-import numbers
-from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
@@ -11,8 +8,6 @@ from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
 from .resp import ErrorReply
 
-# The greatest exponent of a number that is sent in plain digits.
-EXPONENT_MAX = 4000
 INTERNAL_OPTIONS = (NEVER_DECODE, EMPTY_RESPONSE, "keys")
 
 
@@ -33,24 +28,11 @@ def spellings(name: bytes) -> tuple[str, bytes, list[bytes]]:
     return name.decode().upper(), words[0].lower(), words
 
 
-def plain_digits(number: numbers.Real | Decimal) -> bytes:
-    """A whole number of any type becomes an integer, and no number has an exponent."""
-    if isinstance(number, numbers.Integral):
-        return b"%d" % int(number)
-    if not isinstance(number, Decimal):
-        if not math.isfinite(number):
-            return repr(float(number)).encode()
-        is_exact = isinstance(number, numbers.Rational) and number.denominator == 1
-        number = Decimal(str(number) if is_exact else repr(float(number)))
-    if not number.is_finite() or abs(number.adjusted()) > EXPONENT_MAX:
-        raise redis.DataError(f"{number} cannot be sent in plain digits: pass it as a string")
-    return b"%d" % int(number) if number == int(number) else format(number, "f").encode()
-
-
 class Codec:
     def __init__(self, decode_responses: bool) -> None:
-        # This client never connects.
-        self.model: Any = redis.Redis(protocol=2, decode_responses=decode_responses)
+        # This client never connects. With a pool of ours, it reads no metadata from the disk.
+        pool = redis.ConnectionPool(protocol=2, decode_responses=decode_responses)
+        self.model: Any = redis.Redis(connection_pool=pool)
         self.encoder: Any = self.model.get_encoder()
         self._decodes, self._callbacks = decode_responses, dict(self.model.response_callbacks)
 
@@ -59,8 +41,12 @@ class Codec:
             return value.encode()
         if type(value) is int:
             return b"%d" % value
-        if type(value) not in (bytes, bool) and isinstance(value, numbers.Real | Decimal):
-            return plain_digits(value)
+        if type(value) is bytes:
+            return value
+        from . import digits  # Most programs never need the module decimal, which is slow to load.
+
+        if type(value) is not bool and isinstance(value, digits.Number):
+            return digits.plain_digits(value)
         return bytes(self.encoder.encode(value))
 
     def decode(self, reply: Any) -> Any:

@@ -176,8 +176,11 @@ class Contender:
         request, cluster = self.request, self.session.cluster
         retry = Retry(min(answer_by, now() + cluster.timeout))
         request.must_send, self._may_exist = False, True
+        last_queued, command = self.session.requests.last_queued, partial(self._command, deadline)
         try:
-            reply = await cluster.send(self.client.runtime, partial(self._command, deadline), retry)
+            reply = await cluster.send(
+                self.client.runtime, command, retry, None, request.name in last_queued
+            )
         finally:
             if retry.is_unknown:
                 request.may_be_late = True
@@ -187,7 +190,9 @@ class Contender:
                 request.must_send = True  # The grant has ended already.
         elif reply is None:
             self._may_exist = False
-        elif type(reply) is not bytes and not self.session.is_ended_by(reply):
+        elif reply == b"QUEUED":
+            last_queued[request.name] = request
+        elif not self.session.is_ended_by(reply):
             if is_error(reply, "NOPERM"):
                 raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
             checked(reply)

@@ -72,6 +72,7 @@ class Requests:
 
     def __init__(self) -> None:
         self.active: dict[bytes, Request] = {}
+        self.last_queued: dict[bytes, Request] = {}  # By name. A further request may queue too.
         self.leftovers: set[Leftover] = set()
         self._late: dict[bytes, bytes] = {}  # Owners and names.
 
@@ -89,6 +90,8 @@ class Requests:
             self.leftovers.add(leftover)
         self.active.pop(request.owner, None)
         request.client = None
+        if self.last_queued and self.last_queued.get(request.name) is request:
+            self.last_queued.pop(request.name, None)
         if request.may_be_late:
             self.leftovers.add(Leftover(request.name, request.owner))
             return True
