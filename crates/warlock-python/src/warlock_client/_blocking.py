@@ -227,7 +227,8 @@ class Guarded(BaseGuarded, Commands):
     """Commands under the token of a lock. After its loss they raise `LockLost`."""
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
-        return run(self._execute(Call(self._codec, args, options)))
+        call = Call(self._codec, args, options)
+        return run(self._execute(call, self._is_read(call)))
 
     def pipeline(self, transaction: bool = True) -> Pipeline:
         """Collects commands. They run as one transaction, also if that is not asked for."""

@@ -56,15 +56,15 @@ class Calls:
             try:
                 reply = await cluster.send(runtime, request, retry, batch)
             except RedisError as error:
-                if retry.is_unknown:
+                if retry.unknown:
                     raise OutcomeUnknown(f"the command may have been executed: {error}") from error
                 raise
             is_decided = type(reply) is not ErrorReply
-            if not is_decided and (retry.is_unknown or reply.code == "NOREPLY"):
+            if not is_decided and (retry.unknown or reply.code == "NOREPLY"):
                 raise OutcomeUnknown(f"the command may have been executed: {reply.text}")
             return reply
         finally:
-            self._end(serial, is_unknown=retry.is_unknown and not is_decided)
+            self._end(serial, is_unknown=not is_decided and retry.unknown > 0)
 
     async def await_lowest_above(self, runtime: Runtime, serial: int, deadline: float) -> None:
         if not await runtime.until(self._ended, lambda: self.lowest() > serial, deadline):

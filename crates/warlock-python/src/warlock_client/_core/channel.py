@@ -12,14 +12,14 @@ from _queue import Empty, SimpleQueue
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from ..errors import Rejected
 from . import greenlets
-from .connection import Connection, silence
+from .connection import Connection, Interrupted, silence
 from .native import new_lock, now, poll, poller
+from .retry import Retry
 from .runtime import CHECK_INTERVAL, Runtime, Signal, resolve
 
 # A socket that takes no more then holds a whole request, whose reply prompts the next write.
@@ -29,20 +29,16 @@ UNANSWERED_MAX = 128
 # If a woken caller takes longer to run, as beside a thread that computes, all others are woken.
 PASS_SECONDS_MAX = 0.002
 # In place of a reply.
-PENDING, WITHDRAWN = object(), object()
-
-
-class Interrupted(ConnectionError):
-    """An attempt has failed for a reason that is no fault of its node."""
+PENDING = object()
 
 
 class Exchange:
-    """One request and its reply. After the deadline, the request is not sent any more."""
+    """One request and its reply."""
 
-    __slots__ = ("deadline", "reply", "request", "sent_at", "wake")
+    __slots__ = ("reply", "request", "wake")
 
-    def __init__(self, request: bytes, time: float, deadline: float) -> None:
-        self.request, self.sent_at, self.deadline = request, time, deadline
+    def __init__(self, request: bytes) -> None:
+        self.request = request
         self.reply: Any = PENDING
         self.wake: Callable[[], object] | None = None
 
@@ -58,7 +54,8 @@ class Channel(ABC):
 
     connection: Connection
 
-    def __init__(self) -> None:
+    def __init__(self, attempt_timeout: float) -> None:
+        self._attempt_timeout = attempt_timeout
         self.is_started = False
         self.failure: Exception | None = None
         self.opened = Signal()
@@ -66,7 +63,8 @@ class Channel(ABC):
         self._unanswered: deque[Exchange] = deque()
         # Nobody waits for these locks: who finds one taken leaves the work to its holder.
         self._sending, self._receiving = new_lock(), new_lock()
-        self._is_retired = False
+        self._busy_since = 0.0  # When a request was last sent to a node that owed no reply.
+        self.is_retired = False
 
     def start(self, connection: Connection) -> None:
         self.connection, self.is_started = connection, True
@@ -81,8 +79,8 @@ class Channel(ABC):
             self.receive()
 
     @abstractmethod
-    async def exchange(self, scheduler: Any, timeout: float, exchange: Exchange) -> Any:
-        """The reply to one command. `timeout` seconds of silence fail the channel."""
+    async def exchange(self, scheduler: Any, request: bytes, retry: Retry, start: float) -> Any:
+        """The reply to one attempt. Silence for the attempt's timeout fails the channel."""
 
     def receive(self) -> None:
         """Hands out the replies that have arrived."""
@@ -104,12 +102,12 @@ class Channel(ABC):
         self._receiving.release()
         if self._unsent or self.connection.output:
             self._flush()
-        if self._is_retired:
+        if self.is_retired:
             self.retire()
 
     def retire(self) -> None:
         """Ends the channel once all its requests are answered. Any thread may call this."""
-        self._is_retired = True
+        self.is_retired = True
         if self.is_started and not (self._unsent or self._unanswered):
             self.failure = self.failure or Interrupted("the connection was replaced")
             self.connection.shut_down()
@@ -131,40 +129,44 @@ class Channel(ABC):
         unsent = self._unsent.copy()  # First, so that a write in between hides none.
         return self._unanswered.copy() + unsent
 
-    def _time_left(self, exchange: Exchange, timeout: float) -> float:
+    def _time_left(self, exchange: Exchange, retry: Retry, start: float) -> float:
         """Seconds for which a caller without a reply may go on waiting. Raises after a failure."""
         is_held_back = len(self._unanswered) >= UNANSWERED_MAX and not self.failure
-        if is_held_back and now() > exchange.deadline and self._withdraw(exchange):
+        if is_held_back and now() > retry.deadline and self._withdraw(exchange, retry):
             raise Interrupted("it has not answered the earlier commands of this client")
-        if self._silence(exchange) >= timeout:
+        timeout = retry.timeout(self._attempt_timeout, start)
+        if self._silence(start) >= timeout:
             self.receive()  # This process may have been paused.
-            if exchange.reply is PENDING and self._silence(exchange) >= timeout:
+            if exchange.reply is PENDING and self._silence(start) >= timeout:
                 self.fail(silence(timeout))
         if self.failure and exchange.reply is PENDING:
             raise type(self.failure)(*self.failure.args)
-        return max(timeout - self._silence(exchange), 0)
+        return max(timeout - self._silence(start), 0)
 
-    def _silence(self, exchange: Exchange) -> float:
-        return now() - max(exchange.sent_at, self.connection.heard_at)
+    def _silence(self, start: float) -> float:
+        return now() - max(start, self.connection.heard_at, self._busy_since)
 
-    def _withdraw(self, exchange: Exchange) -> bool:
+    def _withdraw(self, exchange: Exchange, retry: Retry) -> bool:
         """Keeps a request from being sent after its caller has stopped waiting."""
-        with suppress(ValueError):
+        try:
             self._unsent.remove(exchange)
-            exchange.reply = WITHDRAWN
-        return exchange.reply is WITHDRAWN
+        except ValueError:
+            return False
+        retry.unknown -= 1
+        return True
 
     def _flush(self) -> None:
         unsent, unanswered = self._unsent, self._unanswered
         while not self.failure and self._sending.acquire(False):
             try:
-                requests, time = [], now()
+                requests = []
+                if not unanswered:
+                    self._busy_since = now()
                 while unsent and len(unanswered) < UNANSWERED_MAX:
                     try:
                         exchange = unsent.popleft()
                     except IndexError:  # A caller has just withdrawn the last request.
                         break
-                    exchange.sent_at = time
                     requests.append(exchange.request)
                     unanswered.append(exchange)
                 self.connection.send(b"".join(requests))
@@ -190,8 +192,8 @@ class ThreadChannel(Channel):
     and finds a reader.
     """
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, attempt_timeout: float) -> None:
+        super().__init__(attempt_timeout)
         self._reader: dict[None, Exchange] = {}  # `setdefault` elects one in a single step.
         self._answered: deque[Exchange] = deque()  # Their callers have yet to be woken.
         self._passed_at = 0.0
@@ -200,14 +202,15 @@ class ThreadChannel(Channel):
         self._poll = self._poller(connection.descriptor)
         super().start(connection)
 
-    async def exchange(self, scheduler: Any, timeout: float, exchange: Exchange) -> Any:
+    async def exchange(self, scheduler: Any, request: bytes, retry: Retry, start: float) -> Any:
         reader, answered, unsent = self._reader, self._answered, self._unsent
+        exchange, seconds = Exchange(request), CHECK_INTERVAL  # No timeout is shorter.
+        retry.unknown += 1
         try:
             unsent.append(exchange)
             if not answered or len(unsent) > len(answered):
                 self._flush()
-            seconds = CHECK_INTERVAL  # No timeout is shorter.
-            while exchange.reply is PENDING:
+            while True:
                 if reader.setdefault(None, exchange) is not exchange:
                     if not self._follow(exchange, seconds):
                         self._take_over()
@@ -218,15 +221,15 @@ class ThreadChannel(Channel):
                     else:
                         self._take_over()
                 if exchange.reply is not PENDING:
-                    break
-                seconds = min(self._time_left(exchange, timeout), CHECK_INTERVAL)
-            return exchange.reply
+                    retry.unknown -= 1
+                    return exchange.reply
+                seconds = min(self._time_left(exchange, retry, start), CHECK_INTERVAL)
         finally:
             if reader.get(None) is exchange:
                 del reader[None]
             exchange.wake = None
             if exchange.reply is PENDING:
-                self._withdraw(exchange)
+                self._withdraw(exchange, retry)
             if answered or unsent or self._unanswered:
                 self._pass_on()
 
@@ -293,8 +296,8 @@ class GreenletChannel(ThreadChannel):
 class TaskChannel(Channel):
     """For the tasks of one event loop. The channel keeps no reference to the loop, its owner."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, attempt_timeout: float) -> None:
+        super().__init__(attempt_timeout)
         self._alarm_at = math.inf  # One timer serves all callers.
 
     def start(self, connection: Connection) -> None:
@@ -303,9 +306,11 @@ class TaskChannel(Channel):
         contextvars.Context().run(loop.add_reader, connection.descriptor, self._on_input)
         super().start(connection)
 
-    async def exchange(self, scheduler: Any, timeout: float, exchange: Exchange) -> Any:
+    async def exchange(self, scheduler: Any, request: bytes, retry: Retry, start: float) -> Any:
         loop: asyncio.AbstractEventLoop = scheduler
-        unsent, seconds = self._unsent, timeout
+        unsent, exchange = self._unsent, Exchange(request)
+        seconds = retry.timeout(self._attempt_timeout, start)
+        retry.unknown += 1
         try:
             unsent.append(exchange)
             if not self._unanswered and len(unsent) == 1:
@@ -321,13 +326,14 @@ class TaskChannel(Channel):
                     exchange.wake = partial(resolve, future)
                     await future
                 if exchange.reply is PENDING:
-                    seconds = self._time_left(exchange, timeout)
+                    seconds = self._time_left(exchange, retry, start)
                 if exchange.reply is not PENDING:
+                    retry.unknown -= 1
                     return exchange.reply
         finally:
             exchange.wake = None
             if exchange.reply is PENDING:
-                self._withdraw(exchange)
+                self._withdraw(exchange, retry)
 
     def _on_input(self) -> None:
         self.receive()
@@ -339,7 +345,7 @@ class TaskChannel(Channel):
         wake_all(self._waiting())
 
 
-def new_channel(scheduler: object) -> Channel:
+def channel_class(scheduler: object) -> type[Channel]:
     if isinstance(scheduler, asyncio.AbstractEventLoop):
-        return TaskChannel()
-    return ThreadChannel() if isinstance(scheduler, Runtime) else GreenletChannel()
+        return TaskChannel
+    return ThreadChannel if isinstance(scheduler, Runtime) else GreenletChannel

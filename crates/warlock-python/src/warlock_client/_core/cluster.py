@@ -7,8 +7,8 @@ from contextlib import nullcontext, suppress
 from typing import Any, NamedTuple
 
 from ..errors import Rejected
-from .channel import REQUEST_BYTES_MAX, WITHDRAWN, Channel, Exchange, Interrupted, new_channel
-from .connection import Connection, silence
+from .channel import REQUEST_BYTES_MAX, Channel, channel_class
+from .connection import Connection, Interrupted, silence
 from .connector import FAILURES, Connector, hello
 from .login import Logins, Node
 from .members import Members
@@ -103,38 +103,29 @@ class Cluster:
         that only queues for a lock, so `may_queue` chooses a channel that carries no reads.
         """
         while True:
-            node, was_unknown = self.members.current, retry.is_unknown
+            node, channel = self.members.current, None
             request = source if isinstance(source, bytes) else source()
-            channel = exchange = None
             try:
                 if batch or len(request) > REQUEST_BYTES_MAX:
                     return await self._send_alone(runtime, node, retry, request, batch or Batch())
-                lane, scheduler, time = self._lanes[may_queue], runtime.scheduler(), now()
-                known = lane.get(scheduler)
+                scheduler, time = runtime.scheduler(), now()
+                known = self._lanes[may_queue].get(scheduler)
                 if not (known and self._is_usable(known, node, time)):
-                    known, time = await self._open_channel(runtime, lane, node, retry), now()
-                channel, timeout = known, retry.timeout(self.attempt_timeout)
-                if time > self._discovery_at:
-                    self._discovery_at = time + DISCOVERY_INTERVAL
-                    asked = Exchange(DISCOVERY, time, retry.deadline)
-                    self.connector.admit(node, await channel.exchange(scheduler, timeout, asked))
+                    known = await self._open_channel(runtime, self._lanes[may_queue], node, retry)
                     time = now()
-                exchange, retry.is_unknown = Exchange(request, time, retry.deadline), True
-                reply = await channel.exchange(scheduler, timeout, exchange)
-                if type(reply) is ErrorReply:
-                    return served(reply, retry, was_unknown)
-                retry.is_unknown = was_unknown
-                return reply
+                channel = known
+                if time > self._discovery_at:
+                    self._discovery_at, own = time + DISCOVERY_INTERVAL, Retry(retry.deadline)
+                    answer = await channel.exchange(scheduler, DISCOVERY, own, time)
+                    self.connector.admit(node, answer)
+                    time = now()
+                reply = await channel.exchange(scheduler, request, retry, time)
+                return served(reply, retry) if type(reply) is ErrorReply else reply
             except FAILURES as failure:
                 self._check_process()
                 if channel:
                     self._blame(channel.connection, failure)
                 retry.note(self.members, node, failure)
-            finally:
-                if exchange and exchange.reply is WITHDRAWN:
-                    retry.is_unknown = was_unknown
-                if self._is_closed and channel:
-                    channel.retire()
             await retry.pause(runtime, self.connector)
 
     def close(self) -> None:
@@ -161,8 +152,8 @@ class Cluster:
     ) -> Channel:
         """Of the callers that need a new channel, one connects for all."""
         self._check_process()
-        scheduler, timeout = runtime.scheduler(), retry.timeout(self.attempt_timeout)
-        own = new_channel(scheduler)
+        scheduler, timeout = runtime.scheduler(), retry.timeout(self.attempt_timeout, now())
+        own = channel_class(scheduler)(self.attempt_timeout)
         try:
             with self._mutex:
                 channel = lane.get(scheduler)
@@ -172,6 +163,7 @@ class Cluster:
                     if channel:
                         channel.retire()
                     channel = lane[scheduler] = own
+                    own.is_retired = self._is_closed
             if channel is own:
                 own.start(await self.connector.connect(runtime, node, timeout, retry.deadline))
                 return own
@@ -192,7 +184,7 @@ class Cluster:
     ) -> Any:
         async with nullcontext() if batch.blocks else runtime.turn():
             self._check_process()
-            timeout = retry.timeout(self.attempt_timeout)
+            timeout = retry.timeout(self.attempt_timeout, now())
             connection = self._take_idle(node) or await self.connector.connect(
                 runtime, node, timeout, retry.deadline
             )
@@ -207,17 +199,17 @@ class Cluster:
         request: bytes,
         batch: Batch,
     ) -> Any:
-        was_unknown = retry.is_unknown
         try:
             if (time := now()) > self._discovery_at:
                 self._discovery_at = time + DISCOVERY_INTERVAL
                 [answer] = await connection.exchange(runtime, timeout, DISCOVERY, 1)
                 self.connector.admit(connection.node, answer)
-            retry.is_unknown = True
+            retry.unknown += 1
             replies = await connection.exchange(
                 runtime, timeout + batch.blocks, request, batch.length
             )
-            reply = served(batch.combine(replies), retry, was_unknown)
+            retry.unknown -= 1
+            reply = served(batch.combine(replies), retry)
         except BaseException as error:
             connection.close()
             self._blame(connection, error)
@@ -249,12 +241,9 @@ class Cluster:
             self.members.suspect(connection.target)
 
 
-def served(reply: Any, retry: Retry, was_unknown: bool) -> Any:
-    """Notes that an attempt has its reply. Raises if the reply calls for another attempt."""
-    if type(reply) is not ErrorReply:
-        retry.is_unknown = was_unknown
-        return reply
-    retry.is_unknown = was_unknown or reply.code == "UNKNOWN"
-    if reply.code == "UNKNOWN" or reply.code in NOT_SERVED:
+def served(reply: Any, retry: Retry) -> Any:
+    """Raises if the reply calls for another attempt."""
+    if is_error(reply, "UNKNOWN", *NOT_SERVED):
+        retry.unknown += reply.code == "UNKNOWN"
         raise ConnectionError(reply.text)
     return reply

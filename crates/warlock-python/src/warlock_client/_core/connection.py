@@ -22,6 +22,10 @@ from .runtime import Runtime
 CHUNK_BYTES = 64 * 1024
 
 
+class Interrupted(ConnectionError):
+    """An attempt has failed for a reason that is no fault of its node."""
+
+
 class Target(NamedTuple):
     """One address of a node's name."""
 
@@ -71,8 +75,7 @@ class Connection:
             self.output = self._tls_output.read()
             await self._drain(runtime, timeout)
             await self._wait(runtime, timeout, write=False)
-            with suppress(BlockingIOError):
-                self._tls_input.write(self._read())
+            self.receive(is_handshake=True)
 
     async def exchange(
         self, runtime: Runtime, timeout: float, request: bytes, count: int
@@ -104,18 +107,22 @@ class Connection:
         except BlockingIOError:
             self.output = data
 
-    def receive(self) -> list[Any]:
+    def receive(self, is_handshake: bool = False) -> list[Any]:
         """The replies and pushes that have arrived, without waiting."""
+        if len(FORKS) != self._forks:
+            raise inherited()
         try:
-            data = self._read()
+            if not (data := self._socket.recv(CHUNK_BYTES)):
+                raise ConnectionResetError("it closed the connection")
         except BlockingIOError:
             return []
+        self.heard_at = now()
         if self._tls:
             plain = []
             # All whole records are taken, so no input is left where a poll would miss it.
             with self._tls_mutex, suppress(ssl.SSLWantReadError):
                 self._tls_input.write(data)
-                while record := self._tls.read(CHUNK_BYTES):
+                while not is_handshake and (record := self._tls.read(CHUNK_BYTES)):
                     plain.append(record)
             data = b"".join(plain)
         try:
@@ -140,14 +147,6 @@ class Connection:
         if os.getpid() == self._pid:
             with suppress(OSError):
                 self._socket.shutdown(socket.SHUT_RDWR)
-
-    def _read(self) -> bytes:
-        if len(FORKS) != self._forks:
-            raise inherited()
-        if not (data := self._socket.recv(CHUNK_BYTES)):
-            raise ConnectionResetError("it closed the connection")
-        self.heard_at = now()
-        return data
 
     async def _drain(self, runtime: Runtime, timeout: float) -> None:
         while self.output:

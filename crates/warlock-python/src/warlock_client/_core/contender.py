@@ -127,12 +127,14 @@ class Contender:
     def loss(self) -> str | None:
         if self._loss or self.is_released:
             return self._loss
-        loss = self.session.lease.loss()
+        lease = self.session.lease
         if self.request.end.token >= self.token:
-            loss = str(self.request.end)
-        elif self.hold_end <= self.session.lease.deadline and now() >= self.hold_end:
+            loss: str | None = str(self.request.end)
+        elif self.hold_end <= lease.deadline and now() >= self.hold_end:
             loss = OVERDUE
-        if loss and not self.is_released:
+        elif not (loss := lease.loss()):
+            return self._loss
+        if not self.is_released:
             self._loss = loss
         return self._loss
 
@@ -182,7 +184,7 @@ class Contender:
                 self.client.runtime, command, retry, None, request.name in last_queued
             )
         finally:
-            if retry.is_unknown:
+            if retry.unknown:
                 request.may_be_late = True
         if type(reply) is int or type(reply) is list:
             request.replied = (reply[0], reply[1]) if isinstance(reply, list) else (reply, 0)
@@ -278,7 +280,7 @@ class Contender:
             elif self.token and not self._loss:
                 cause = await self._cause_of_fence()
                 # An attempt whose reply was lost may have been the release.
-                if retry.is_unknown and request.end.cause in (b"", b"released"):
+                if retry.unknown and request.end.cause in (b"", b"released"):
                     cause = None
         self._retire(None)
         return cause

@@ -32,14 +32,14 @@ class BaseGuarded:
     def _is_read(self, call: Call) -> bool:
         return call.verb in self._contender.session.cluster.read_commands
 
-    async def _execute(self, call: Call) -> Any:
+    async def _execute(self, call: Call, is_read: bool) -> Any:
         contender = self._contender
         if call.name == "SCRIPT LOAD":  # The command cannot be guarded, and changes no key.
             client = contender.client
             reply = await client.cluster.query(client.runtime, *call.arguments)
         else:
             command = (b"LOCK.GUARD", *contender.fence, *call.arguments)
-            reply = await self._send(command, (), self._is_read(call))
+            reply = await self._send(command, (), is_read)
             if type(reply) is ErrorReply and reply.code == "FENCED":
                 await self._check_fence()
         if isinstance(result := self._codec.result(call, reply), Exception):

@@ -68,9 +68,9 @@ class Keeper:
             node = cluster.members.current
             try:
                 try:
-                    timeout, deadline = self._retry.timeout(self._timeout), self._retry.deadline
+                    timeout = self._retry.timeout(self._timeout, now())
                     connection = await cluster.connector.connect(
-                        BLOCKING, node, timeout, deadline, protocol=3
+                        BLOCKING, node, timeout, self._retry.deadline, protocol=3
                     )
                     await self._follow(connection, timeout)
                 except FAILURES as failure:
@@ -104,7 +104,7 @@ class Keeper:
                     is_suspect = members.failed_at(connection.target) > renewed_at
                     if left <= 0 or session.must_renew or is_suspect:
                         await self._renew(connection)
-                    elif leftovers := requests.leftovers - self._refused:
+                    elif requests.leftovers and (leftovers := requests.leftovers - self._refused):
                         await self._give_back(connection, [*leftovers][:LEFTOVERS_AT_ONCE])
                     else:
                         for descriptor, _ in wait(min(left, interval) * 1000):

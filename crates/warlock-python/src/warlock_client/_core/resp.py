@@ -65,23 +65,19 @@ class Parser:
     def __init__(self) -> None:
         self._unparsed: list[bytes] = []
         self._missing = 0  # Bytes that an incomplete string still needs.
-        # The innermost incomplete list and the number of items that it lacks, then the outer ones.
-        self._open: tuple[list[Any], int, Any] | None = None
+        self._replies: list[Any] = []  # Between two calls, at most an incomplete list.
+        # The innermost incomplete list, the number of items that it lacks, and the outer ones.
+        self._open: tuple[list[Any], int, Any] = (self._replies, -1, None)
 
     def feed(self, data: bytes) -> list[Any]:
         """The replies that the data completes. Raises `ValueError` for another protocol."""
-        replies: list[Any] = []
-        items: Any
-        outer: Any
-        items, lacking, outer = None, -1, None
         if self._unparsed:
             self._unparsed.append(data)
             self._missing -= len(data)
             if self._missing > 0:
-                return replies
+                return []
             data, self._unparsed = b"".join(self._unparsed), []
-        if self._open:
-            (items, lacking, outer), self._open = self._open, None
+        items, lacking, outer = self._open
         value: Any
         for line in (stream := BytesIO(data)):
             if line[-1] != NEWLINE:
@@ -89,42 +85,36 @@ class Parser:
                     raise ValueError("a line is too long")
                 self._unparsed.append(line)
                 break
-            if (kind := line[0]) == BULK:
-                if (length := int(line[1:])) < 0:
-                    value = None
-                else:
-                    value = stream.read(length)
-                    if len(end := stream.read(2)) < 2:
-                        self._unparsed += (line, value, end)
-                        self._missing = length + 2 - len(value) - len(end)
-                        break
+            if (kind := line[0]) == BULK and (length := int(line[1:])) >= 0:
+                value = stream.read(length)
+                if (end := stream.read(2)) != b"\r\n":
+                    self._unparsed += (line, value, end)
+                    self._missing = length + 2 - len(value) - len(end)
+                    if not self._missing:
+                        raise ValueError("a string is longer than announced")
+                    break
             elif kind == INTEGER:
                 value = int(line[1:])
             elif kind == STATUS:
                 value = line[1:-2]
-            elif kind in LISTS:
+            elif kind in LISTS and (length := int(line[1:])) >= 0:
                 value = Push() if kind == PUSH else []
-                if (length := int(line[1:])) > 0:
-                    outer = (items, lacking, outer)
+                if length:
+                    items.append(value)
+                    outer = (items, lacking - 1, outer)
                     items, lacking = value, 2 * length if kind == MAP else length
                     continue
-                if length:
-                    value = None
             elif kind == ERROR:
                 value = ErrorReply(line[1:-2].decode(errors="replace"))
-            elif kind == NULL:
+            elif kind in (BULK, ARRAY, NULL):
                 value = None
             else:
                 raise ValueError("unknown type of reply")
-            while lacking == 1:
-                items.append(value)
-                value = items
+            items.append(value)
+            lacking -= 1
+            while not lacking:
                 items, lacking, outer = outer
-            if lacking < 0:
-                replies.append(value)
-            else:
-                items.append(value)
-                lacking -= 1
-        if outer:
-            self._open = items, lacking, outer
-        return replies
+        self._open = items, lacking, outer
+        complete = self._replies[: -1 if outer else None]
+        del self._replies[: len(complete)]
+        return complete

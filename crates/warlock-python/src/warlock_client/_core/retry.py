@@ -7,7 +7,7 @@ from types import MappingProxyType
 from redis import AuthenticationError
 
 from ..errors import Rejected, Unavailable
-from .channel import Interrupted
+from .connection import Interrupted
 from .connector import Connector, is_down
 from .login import Node
 from .members import Members
@@ -20,22 +20,22 @@ ATTEMPT_TIMEOUT_MIN, ATTEMPT_TIMEOUT_MAX = 0.5, 2.0
 
 
 class Retry:
-    """`is_unknown` tells whether an attempt without a reply may have been executed."""
+    """`unknown` counts the attempts without a reply that may have been executed."""
 
     # Most requests need one attempt, so these are set only by a failure.
     _backoff, _round, _stretch = BACKOFF_MIN, 0, 1
     _failures: Mapping[Node, Exception] = MappingProxyType({})
 
     def __init__(self, deadline: float) -> None:
-        self.deadline, self.is_unknown = deadline, False
+        self.deadline, self.unknown = deadline, 0
 
     def __str__(self) -> str:
         return "; ".join(f"{node}: {failure}" for node, failure in self._failures.items())
 
-    def timeout(self, limit: float) -> float:
-        """For the next attempt. A node that hangs must leave time for another one."""
+    def timeout(self, limit: float, start: float) -> float:
+        """For an attempt that begins at `start`. A node that hangs must leave time for another."""
         limit *= self._stretch
-        half = (self.deadline - now()) / 2
+        half = (self.deadline - start) / 2
         return limit if half > limit else max(half, ATTEMPT_TIMEOUT_MIN)
 
     def note(self, members: Members, node: Node, failure: Exception) -> None:

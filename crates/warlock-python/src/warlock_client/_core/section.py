@@ -73,7 +73,7 @@ class BaseSection(BasePipeline, Generic[Held]):
             call.arguments[:2] = b"EVAL_RO", source
         if self._contender.terms.has_other_writers:
             self._reads.append(call)
-        return await self._execute(call)
+        return await self._execute(call, is_read=True)
 
     async def _misses_write(self, read: Call) -> bool:
         client, count = self._contender.client, len(self._calls)
