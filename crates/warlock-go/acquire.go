@@ -94,9 +94,15 @@ func (a *acquisition) request(ctx context.Context) error {
 		return s.cluster.interruption(ctx)
 	}
 	s.mutex.Lock()
-	lock.mustRepeat = false
+	lock.mustRepeat, lock.route = false, nil
+	// A node delays a request that only queues, and the holder's reads must not wait behind that. A
+	// short wait has less patience with a node than the stream has.
+	if s.contenders[lock.name()] > 1 && a.remaining(ctx) > 2*s.cluster.silence {
+		lock.route = s.stream
+	}
 	s.mutex.Unlock()
-	response, err := s.cluster.repeat(ctx, func() []command { return []command{a.command(ctx)} })
+	build := func() []command { return []command{a.command(ctx)} }
+	response, err := s.cluster.repeat(ctx, lock.route, build)
 	reply := response.reply()
 	a.mayExist = a.mayExist || response.wasUnknown || reply != nil && errorOf(reply) == nil
 	hasEnded := s.isEndedBy(reply)
@@ -139,6 +145,8 @@ func (a *acquisition) register(ctx context.Context) error {
 		ctx: signal, changed: make(chan struct{}, 1), cancels: []context.CancelFunc{cancel},
 	}
 	s.requests[a.lock.owner] = a.lock
+	s.contenders[a.lock.name()]++
+	s.resumeTicksLocked()
 	return nil
 }
 
@@ -224,7 +232,7 @@ func (l *Lock) withdraw(done chan<- struct{}) {
 	s.mutex.Lock()
 	l.isAbandoned = true
 	s.mutex.Unlock()
-	reply, err := s.insist(s.ctx, command{"LOCK.CANCEL", l.name(), l.owner})
+	reply, err := s.insist(s.ctx, l.route, command{"LOCK.CANCEL", l.name(), l.owner})
 	if token := integer(reply); token != 0 {
 		s.giveBack(command{"LOCK.RELEASE", l.name(), decimal(token), "SESSION", s.id})
 	}

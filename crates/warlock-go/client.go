@@ -10,7 +10,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -81,7 +80,7 @@ func WithDiscovery(discovers bool) Option { return func(s *settings) { s.discove
 func Connect(ctx context.Context, addresses []string, options ...Option) (*Client, error) {
 	s := settings{ttl: 10 * time.Second, timeout: 10 * time.Second, discovers: true}
 	host, _ := os.Hostname() // Without it, the session's id still keeps owners apart.
-	s.name = fmt.Sprintf("%.64s:%d", unprintable.ReplaceAllString(host, ""), os.Getpid())
+	s.name = fmt.Sprintf("%.64s:%d", strings.Map(keepPrintable, host), os.Getpid())
 	for _, option := range options {
 		option(&s)
 	}
@@ -206,11 +205,17 @@ func (c *Client) isClosed() bool {
 	}
 }
 
-var unprintable = regexp.MustCompile(`[^!-~]`)
+// keepPrintable makes strings.Map drop spaces and all but printable ASCII.
+func keepPrintable(character rune) rune {
+	if character < '!' || character > '~' {
+		return -1
+	}
+	return character
+}
 
 // checkLabel checks a part of the owner of a lock.
 func checkLabel(what, label string) error {
-	if label == "" || len(label) > 200 || unprintable.MatchString(label) {
+	if label == "" || len(label) > 200 || strings.Map(keepPrintable, label) != label {
 		return invalid("%s must be 1 to 200 printable ASCII characters without spaces", what)
 	}
 	return nil

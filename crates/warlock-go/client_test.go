@@ -118,6 +118,83 @@ func TestAWaitThatEndsNamesTheHolderAndLeavesTheQueue(t *testing.T) {
 	equal(t, next.Owner() != holder.Owner() && next.Token() > holder.Token(), true)
 }
 
+func TestManyCancelledWaitersLeaveNothing(t *testing.T) {
+	client, name := start(t)
+	awaitStream(client)
+	holder, results := must(client.Lock(background, name)), make(chan error)
+	const count = 300
+	ctx, cancel := context.WithCancel(background)
+	for index := 0; index < count; index++ {
+		go func() { results <- second(client.Lock(ctx, name)) }()
+	}
+	eventually(t, func() bool { return waiters(client, name) == count })
+	cancel()
+	for index := 0; index < count; index++ {
+		equal(t, <-results, context.Canceled)
+	}
+	equal(t, waiters(client, name), 0)
+	expect(t, holder.Release(), nil)
+	holder.session.mutex.Lock()
+	defer holder.session.mutex.Unlock()
+	equal(t, len(holder.session.requests)+len(holder.session.contenders), 0)
+}
+
+func TestASecondContenderQueuesOnTheStreamAndOutlastsIt(t *testing.T) {
+	client, name := start(t)
+	awaitStream(client)
+	holder, result := must(client.Lock(background, name)), make(chan *Lock)
+	go func() { result <- must(client.Lock(background, name)) }()
+	eventually(t, func() bool { return waiters(client, name) == 1 })
+	s := holder.session
+	s.mutex.Lock()
+	stream, route := s.stream, s.requests[strings.TrimSuffix(holder.Owner(), "1")+"2"].route
+	s.mutex.Unlock()
+	equal(t, holder.route == nil && route != nil && route == stream, true)
+
+	stream.close(errHungUp)
+	go func() { result <- must(client.Lock(background, name)) }()
+	expect(t, holder.Release(), nil)
+	expect(t, (<-result).Release(), nil)
+	expect(t, (<-result).Release(), nil)
+}
+
+func TestCancellationsMixUpNoRepliesOnTheSharedConnection(t *testing.T) {
+	client, name := start(t)
+	var group sync.WaitGroup
+	for index := 0; index < 3; index++ {
+		// The largest value does not fit into one read.
+		value := strings.Repeat(name, 1<<(6*index))
+		group.Add(1)
+		go func() {
+			defer group.Done()
+			for round := 0; round < 200; round++ {
+				ctx, cancel := context.WithCancel(background)
+				time.AfterFunc(time.Duration(round)*20*time.Microsecond, cancel)
+				reply, err := client.cluster.query(ctx, "ECHO", value)
+				if err != context.Canceled && reply != value {
+					t.Errorf("the reply belongs to another request, or failed: %v", err)
+				}
+			}
+		}()
+	}
+	group.Wait()
+}
+
+func TestAHolderIsCheckedAfterTheSessionHasRested(t *testing.T) {
+	client, name := start(t)
+	first := must(client.Lock(background, name))
+	expect(t, first.Release(), nil)
+	isResting := func() bool {
+		first.session.mutex.Lock()
+		defer first.session.mutex.Unlock()
+		return first.session.isResting
+	}
+	eventually(t, isResting)
+	lock := must(client.Lock(background, name))
+	equal(t, lock.session == first.session && isResting(), false)
+	expect(t, lock.Release(), nil)
+}
+
 func TestReadersAndPermitsAdmitSeveralHolders(t *testing.T) {
 	client, name := start(t)
 	for index := 0; index < 2; index++ {
@@ -253,6 +330,12 @@ func TestAnObserverFollowsTheLeader(t *testing.T) {
 
 func TestGoroutinesExcludeEachOtherAndNoneIsLeft(t *testing.T) {
 	other, name := start(t)
+	eventually(t, func() bool { // An idle connection has a goroutine that reads.
+		connection := other.cluster.current
+		connection.mutex.Lock()
+		defer connection.mutex.Unlock()
+		return !connection.isTimed
+	})
 	before := runtime.NumGoroutine()
 	client, _ := start(t)
 	client.idleMax = 200 * time.Millisecond

@@ -81,21 +81,26 @@ func (c *cluster) query(ctx context.Context, arguments ...string) (any, error) {
 
 // send repeats commands until they have final replies, which may be errors.
 func (c *cluster) send(ctx context.Context, commands ...command) (response, error) {
-	return c.repeat(ctx, func() []command { return commands })
+	return c.repeat(ctx, nil, func() []command { return commands })
 }
 
-// repeat is send for commands that are built anew for each attempt.
-func (c *cluster) repeat(ctx context.Context, build func() []command) (result response, _ error) {
+// repeat is send for commands that are built anew for each attempt. The first attempt uses the
+// session's stream, if that is given and open.
+func (c *cluster) repeat(
+	ctx context.Context, stream *connection, build func() []command,
+) (result response, err error) {
 	deadline := now() + c.timeout
 	// A node that hangs must leave time for the next one.
 	silence := c.silence
 	if end, ok := ctx.Deadline(); ok {
 		silence = shorter(silence, time.Until(end)/2)
 	}
-	for backoff := time.Duration(0); ; {
-		connection, err := c.connection(ctx, deadline)
-		if err != nil {
-			return result, err
+	for backoff := time.Duration(0); ; stream = nil {
+		connection := stream
+		if stream == nil || stream.failure() != nil || ctx.Err() != nil {
+			if connection, err = c.connection(ctx, deadline); err != nil {
+				return result, err
+			}
 		}
 		result.sent = now()
 		silence = longer(silenceMin, shorter(silence, deadline-result.sent))
@@ -182,6 +187,10 @@ func (c *cluster) connect(search *connecting) {
 // leave sends later commands to another node. Commands that are under way still get their replies.
 func (c *cluster) leave(failed *connection, err error) {
 	c.mutex.Lock()
+	isStream := failed.protocol.onPush != nil
+	if isStream && isTimeout(err) && c.current != nil && c.current.endpoint == failed.endpoint {
+		failed = c.current
+	}
 	isCurrent := c.current == failed
 	if isCurrent {
 		c.dialer.noteFailure(failed.endpoint, err)

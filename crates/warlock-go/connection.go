@@ -2,6 +2,7 @@ package warlock
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,8 @@ const (
 var errHungUp = errors.New("the node has closed the connection")
 
 // A connection pipelines the requests of many goroutines. Requests that arrive during a write share
-// the next one. One goroutine reads, and wakes each caller when its replies are complete.
+// the next one. A caller that is alone reads its own reply, and so wakes no thread. At other times
+// one goroutine reads, and wakes each caller when its replies are complete.
 type connection struct {
 	endpoint endpoint
 	login    login
@@ -37,14 +39,29 @@ type connection struct {
 	// silence counts ticks and not time, so a pause of this process does not blame the node.
 	silence atomic.Int64
 
+	// Only the reader uses these. The preview decodes what has arrived, and so cannot block.
+	input, preview *bufio.Reader
+	arrived        bytes.Reader
+
 	mutex                     sync.Mutex
 	pending                   []*request
 	output, spare             []byte
 	queued, written, answered int64 // Offsets in the stream of requests.
 	isWriting, isTimed        bool
 	isDraining                bool
+	reader                    reader
 	err                       error
 }
+
+// reader tells who reads from a connection. While a request is pending, somebody does.
+type reader int
+
+const (
+	goroutineReads reader = iota
+	nobodyReads
+	callerReads
+	callerIsInterrupted
+)
 
 // A request is a batch of commands that waits for its replies.
 type request struct {
@@ -53,6 +70,12 @@ type request struct {
 	silenceMax time.Duration
 	done       chan struct{}
 	err        error
+}
+
+// start begins to read, once the stream is ready.
+func (c *connection) start() {
+	c.input, c.preview = bufio.NewReaderSize(c, lineBytesMax), bufio.NewReader(&c.arrived)
+	go c.receive()
 }
 
 // roundTrip sends commands in one piece, and returns their replies. The connection fails if they
@@ -65,7 +88,7 @@ func (c *connection) roundTrip(
 	r := &request{
 		replies: make([]any, 0, len(commands)), silenceMax: silenceMax, done: make(chan struct{}),
 	}
-	mustWrite, err := c.enqueue(r, commands)
+	mustWrite, mustRead, err := c.enqueue(r, commands)
 	if err != nil {
 		return nil, false, err
 	}
@@ -75,6 +98,9 @@ func (c *connection) roundTrip(
 		}
 		c.flush(true)
 	}
+	if mustRead {
+		c.receiveAsCaller(ctx)
+	}
 	select {
 	case <-r.done:
 		return r.replies, true, r.err
@@ -83,11 +109,11 @@ func (c *connection) roundTrip(
 	}
 }
 
-func (c *connection) enqueue(r *request, commands []command) (mustWrite bool, err error) {
+func (c *connection) enqueue(r *request, commands []command) (mustWrite, mustRead bool, err error) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if c.err != nil {
-		return false, c.err
+		return false, false, c.err
 	}
 	before := len(c.output)
 	for _, command := range commands {
@@ -99,10 +125,13 @@ func (c *connection) enqueue(r *request, commands []command) (mustWrite bool, er
 	}
 	if !c.isTimed {
 		c.isTimed = true
-		time.AfterFunc(tick, c.checkSilence)
+		time.AfterFunc(tick, c.onTick)
+	}
+	if mustRead = c.reader == nobodyReads; mustRead {
+		c.reader = callerReads
 	}
 	mustWrite, c.isWriting = !c.isWriting, true
-	return mustWrite, nil
+	return mustWrite, mustRead, nil
 }
 
 // flush writes until the output is empty. A caller makes one write that cannot block, and leaves
@@ -143,47 +172,108 @@ func (c *connection) writeChunkLocked(data []byte) int {
 	return count
 }
 
-func (c *connection) checkSilence() {
+// onTick checks for silence, and leaves a longer wait to a goroutine. A caller can then follow its
+// context, and the end of an idle connection is noticed before a command is in doubt.
+func (c *connection) onTick() {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	if c.reader == nobodyReads {
+		c.reader = goroutineReads
+		go c.receive()
+	} else if c.reader == callerReads {
+		c.reader = callerIsInterrupted
+		_ = c.socket.SetReadDeadline(time.Unix(1, 0)) // Only a closed socket refuses that.
+	}
 	if len(c.pending) == 0 {
 		c.isTimed = false
 	} else if limit := c.pending[0].silenceMax; c.silence.Add(int64(tick)) > int64(limit) {
 		limit = limit.Round(time.Millisecond)
 		c.closeLocked(fmt.Errorf("no answer within %v: %w", limit, os.ErrDeadlineExceeded))
 	} else {
-		time.AfterFunc(tick, c.checkSilence)
+		time.AfterFunc(tick, c.onTick)
 	}
 }
 
 // Read counts all received bytes as a sign of life, also in the middle of a long reply.
 func (c *connection) Read(buffer []byte) (int, error) {
 	count, err := c.stream.Read(buffer)
-	c.silence.Store(0)
+	if count > 0 {
+		c.silence.Store(0)
+	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errHungUp
 	}
 	return count, err
 }
 
-// receive delivers replies and pushes until the connection closes.
+// receiveAsCaller waits for bytes until the next tick, and delivers the replies that are complete.
+// A goroutine reads any others.
+func (c *connection) receiveAsCaller(ctx context.Context) {
+	if end, ok := ctx.Deadline(); !ok || time.Until(end) > tick {
+		if err := c.deliverArrived(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			c.close(err)
+		}
+	}
+	if !c.stopReading() {
+		go c.receive()
+	}
+}
+
+func (c *connection) deliverArrived() error {
+	if _, err := c.input.Peek(1); err != nil {
+		return err
+	}
+	arrived, _ := c.input.Peek(c.input.Buffered())
+	c.arrived.Reset(arrived)
+	for c.preview.Reset(&c.arrived); c.input.Buffered() > 0; {
+		reply, err := readReply(c.preview, 0)
+		if err != nil {
+			return nil // The goroutine waits for the rest, or finds the error again.
+		}
+		_, _ = c.input.Discard(c.input.Buffered() - c.arrived.Len() - c.preview.Buffered())
+		if err := c.deliver(reply); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receive delivers replies and pushes until the connection closes, or no more are expected.
 func (c *connection) receive() {
-	input := bufio.NewReaderSize(c, lineBytesMax)
 	for {
-		reply, err := readReply(input, 0)
-		if message, isPush := reply.(push); isPush && c.protocol.onPush != nil {
-			c.protocol.onPush(message)
-		} else if err == nil {
+		reply, err := readReply(c.input, 0)
+		if err == nil {
 			err = c.deliver(reply)
 		}
 		if err != nil {
 			c.close(err)
 			return
+		} else if c.input.Buffered() == 0 && c.stopReading() {
+			return
 		}
 	}
 }
 
+// stopReading returns false if a goroutine must go on reading. Without a tick to come, nobody would
+// notice the end of the connection.
+func (c *connection) stopReading() bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.reader == callerIsInterrupted {
+		_ = c.socket.SetReadDeadline(time.Time{})
+	}
+	c.reader = goroutineReads
+	if len(c.pending) == 0 && c.input.Buffered() == 0 && c.protocol.onPush == nil && c.isTimed {
+		c.reader = nobodyReads
+	}
+	return c.reader == nobodyReads
+}
+
 func (c *connection) deliver(reply any) error {
+	if message, isPush := reply.(push); isPush && c.protocol.onPush != nil {
+		c.protocol.onPush(message)
+		return nil
+	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if len(c.pending) == 0 {

@@ -3,9 +3,11 @@ package warlock
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
+	"time"
 )
 
 // pipe returns a connection and its other end. A write lasts until the other end has read it.
@@ -13,7 +15,7 @@ func pipe(t *testing.T) (*connection, net.Conn) {
 	near, far := net.Pipe()
 	c := &connection{socket: near, stream: near, closed: make(chan struct{})}
 	t.Cleanup(func() { c.close(net.ErrClosed) })
-	go c.receive()
+	c.start()
 	return c, far
 }
 
@@ -43,6 +45,68 @@ func TestRequestsDuringAWriteShareTheNextOne(t *testing.T) {
 	for count := 1; count <= 10; count++ {
 		equal(t, <-matches, true)
 	}
+}
+
+// callAlone sends a command, and returns once its caller reads the connection itself.
+func callAlone(t *testing.T, ctx context.Context, c *connection, far net.Conn) <-chan any {
+	input := bufio.NewReader(far)
+	for began := time.Now(); time.Since(began) < testTimeout; {
+		result := make(chan any, 1)
+		go func() {
+			if replies, _, err := c.roundTrip(ctx, testTimeout, command{"PING"}); err != nil {
+				result <- err
+			} else {
+				result <- replies[0]
+			}
+		}()
+		must(readReply(input, 0))
+		if readerOf(c) == callerReads {
+			return result
+		}
+		must(far.Write([]byte("+PONG\r\n")))
+		equal(t, <-result, "PONG")
+	}
+	t.Fatal("no caller has read its own reply")
+	return nil
+}
+
+func readerOf(c *connection) reader {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	return c.reader
+}
+
+func TestACallerThatReadsTakesAReplyInPieces(t *testing.T) {
+	c, far := pipe(t)
+	const reply = "*2\r\n$4\r\na\r\nb\r\n:7\r\n"
+	for cut := 1; cut < len(reply); cut++ {
+		result := callAlone(t, background, c, far)
+		must(far.Write([]byte(reply[:cut])))
+		must(far.Write([]byte(reply[cut:])))
+		equal(t, fmt.Sprint(<-result), "[a\r\nb 7]")
+	}
+}
+
+func TestACallerThatReadsFollowsItsContext(t *testing.T) {
+	c, far := pipe(t)
+	const reply = "$2\r\nab\r\n"
+	for _, cut := range []int{0, 5} {
+		ctx, cancel := context.WithCancel(background)
+		result := callAlone(t, ctx, c, far)
+		if cut > 0 {
+			must(far.Write([]byte(reply[:cut])))
+		}
+		cancel()
+		equal(t, <-result, context.Canceled)
+		must(far.Write([]byte(reply[cut:])))
+	}
+	result := callAlone(t, background, c, far)
+	must(far.Write([]byte("+mine\r\n")))
+	equal(t, <-result, "mine")
+
+	// No caller is left to find the end of the connection.
+	far.Close()
+	eventually(t, func() bool { return c.failure() == errHungUp })
 }
 
 // serve returns the address of a server that gives one reply to every command.

@@ -51,7 +51,7 @@ func (d *dialer) open(
 	}
 	var hello any
 	if err == nil {
-		go c.receive()
+		c.start()
 		hello, err = c.logIn(ctx, d.clientName, timeout)
 	}
 	if err != nil {

@@ -20,6 +20,7 @@ type Lock struct {
 	owner   string
 	ctx     context.Context
 	changed chan struct{} // Wakes the waiter.
+	route   *connection   // The stream if the request went there, so a cancellation follows it.
 
 	// The session's mutex guards the rest. Replies and the stream tell of grants in any order, but
 	// tokens only grow.
@@ -212,7 +213,7 @@ func (l *Lock) free(timeout time.Duration) (hasLasted bool) {
 
 // giveBack repeats a release until it has an answer, or the session ends.
 func (s *Session) giveBack(release command) {
-	if _, err := s.insist(s.ctx, release); err != nil && !hasCode(err, "FENCED") {
+	if _, err := s.insist(s.ctx, nil, release); err != nil && !hasCode(err, "FENCED") {
 		s.mutex.Lock()
 		defer s.mutex.Unlock()
 		s.hasOrphan = true
@@ -231,8 +232,13 @@ func (l *Lock) retire() loss {
 }
 
 func (l *Lock) retireLocked() {
-	l.session.used = now()
-	delete(l.session.requests, l.owner)
+	s := l.session
+	if s.used = now(); s.requests[l.owner] != nil {
+		delete(s.requests, l.owner)
+		if s.contenders[l.name()]--; s.contenders[l.name()] == 0 {
+			delete(s.contenders, l.name())
+		}
+	}
 }
 
 // noteFenced records a loss that only the release or the commit has shown.

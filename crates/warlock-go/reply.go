@@ -29,8 +29,8 @@ func (r Reply) IsNil() bool { return r.value == nil }
 
 // String returns a string as it is, a number in decimal, and nil as the empty string.
 func (r Reply) String() string {
-	if r.value == nil {
-		return ""
+	if value, isString := r.value.(string); isString || r.value == nil {
+		return value
 	}
 	return fmt.Sprint(r.value)
 }
@@ -62,16 +62,16 @@ func readReply(input *bufio.Reader, depth int) (any, error) {
 	if len(line) < 3 || !bytes.HasSuffix(line, []byte("\r\n")) || depth > nestingMax {
 		return nil, errProtocol
 	}
-	kind, rest := line[0], string(line[1:len(line)-2])
+	kind, rest := line[0], line[1:len(line)-2]
 	switch kind {
 	case '+':
-		return rest, nil
+		return string(rest), nil
 	case '_':
 		return nil, nil
 	case '-':
 		return ServerError(rest), nil
 	}
-	number, err := strconv.ParseInt(rest, 10, 64)
+	number, err := strconv.ParseInt(string(rest), 10, 64)
 	switch {
 	case err != nil || !strings.ContainsRune(":$*%>", rune(kind)):
 		return nil, errProtocol

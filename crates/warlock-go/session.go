@@ -44,8 +44,12 @@ type Session struct {
 	loss          loss
 	owners        int64
 	requests      map[string]*Lock  // Holders and waiters, by owner.
+	contenders    map[string]int    // The number of these, by the first name of their lock.
+	stream        *connection       // The stream's connection, unless its renewals need extra time.
 	doubtful      map[string]string // The names of requests that may arrive late, by owner.
 	doubtfulOrder []string
+	timer         *time.Timer // Wakes the goroutine that reads the clock.
+	isResting     bool        // Whether the timer is set for longer than a tick.
 	isKept        bool
 	hasOrphan     bool // Whether the session has a lock that its user may not release.
 	hadHolders    bool // Whether a lock was held when the session ended.
@@ -55,7 +59,8 @@ func newSession(client *Client, id int64, sent instant, previous *Session) *Sess
 	s := &Session{
 		client: client, cluster: client.cluster, id: decimal(id), renew: make(chan struct{}, 1),
 		closed: make(chan struct{}), renewed: sent, used: now(), checked: now(),
-		requests: map[string]*Lock{}, doubtful: map[string]string{},
+		requests: map[string]*Lock{}, doubtful: map[string]string{}, contenders: map[string]int{},
+		timer:   time.NewTimer(forever),
 		serials: serials{next: 1, lowest: 1, confirmed: 1, finished: map[int64]bool{}},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -124,8 +129,18 @@ func (s *Session) use(keep bool) bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.used, s.isKept = now(), s.isKept || keep
+	s.resumeTicksLocked()
 	return s.lastsLocked()
 }
+
+func (s *Session) resumeTicksLocked() {
+	if s.isResting {
+		s.isResting = false
+		s.timer.Reset(s.checkInterval())
+	}
+}
+
+func (s *Session) checkInterval() time.Duration { return shorter(tick, s.grace()/4) }
 
 func (s *Session) end(why loss) {
 	s.mutex.Lock()
@@ -158,15 +173,20 @@ func (s *Session) supervise() {
 	defer s.client.sessions.Done()
 	defer close(s.closed)
 	for s.checkClock() {
-		pause(s.ctx, shorter(tick, s.grace()/4), nil)
+		select {
+		case <-s.timer.C:
+		case <-s.ctx.Done():
+		}
 	}
+	s.timer.Stop()
 	if s.hadHolders {
 		pause(context.Background(), s.grace(), s.client.closing) // The holders have time to stop.
 	}
 	// After any other failure, the session ends with its TTL.
-	_, _ = s.insist(s.cluster.ctx, command{"SESSION.CLOSE", s.id})
+	_, _ = s.insist(s.cluster.ctx, nil, command{"SESSION.CLOSE", s.id})
 }
 
+// checkClock also sets the timer. While nothing relies on the session, it rests until a renewal.
 func (s *Session) checkClock() (lasts bool) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -177,16 +197,25 @@ func (s *Session) checkClock() (lasts bool) {
 		s.endLocked(loss{reason: "the session was closed to free a lock that its user may not release"})
 	} else if len(s.requests) == 0 && !s.isKept && now()-s.used > s.client.idleMax {
 		s.endLocked(loss{reason: "the session held nothing"})
-	} else if s.isRenewalDueLocked() {
+	} else if s.untilRenewalLocked() <= 0 {
 		notify(s.renew)
 	}
+	delay := s.checkInterval()
+	if s.isResting = len(s.requests) == 0 && !s.isKept; s.isResting {
+		delay = longer(delay, shorter(s.untilRenewalLocked(), s.used+s.client.idleMax-now()))
+	}
+	s.timer.Reset(delay)
 	return s.lastsLocked()
 }
 
 // insist repeats a command through any outage, until the context ends.
-func (s *Session) insist(ctx context.Context, command command) (any, error) {
-	for {
-		reply, err := s.cluster.query(ctx, command...)
+func (s *Session) insist(ctx context.Context, stream *connection, message command) (any, error) {
+	for ; ; stream = nil {
+		response, err := s.cluster.repeat(ctx, stream, func() []command { return []command{message} })
+		reply := response.reply()
+		if err == nil {
+			err = errorOf(reply)
+		}
 		if isRejection(err) && s.ctx.Err() == nil {
 			pause(ctx, rejectedDelay, nil) // The stream's connection may still renew the session.
 		} else if !errors.Is(err, ErrUnavailable) || ctx.Err() != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // A session has a connection of its own for its stream and its renewals, so no large value or slow
-// script is queued in front of them.
+// script is queued in front of them. Only requests that are likely to queue share it.
 
 const (
 	// renewalIntervalMax limits how long a dead stream goes unnoticed under a long TTL.
@@ -87,14 +87,17 @@ func (s *Session) renewOn(connection *connection, silence *time.Duration) error 
 		if len(replies) > 1 {
 			s.handleSnapshot(replies[0])
 		}
-		s.noteRenewal(sent, integer(replies[len(replies)-1]))
 		*silence = longer(s.cluster.silence, shorter(*silence, 2*(now()-sent)))
+		s.noteRenewal(sent, integer(replies[len(replies)-1]), connection, *silence)
 	}
 }
 
-func (s *Session) noteRenewal(sent instant, logTime int64) {
+func (s *Session) noteRenewal(sent instant, logTime int64, on *connection, silence time.Duration) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
+	if s.stream = nil; silence == s.cluster.silence {
+		s.stream = on
+	}
 	if s.lastsLocked() { // A late reply revives nothing.
 		s.renewed, s.logTime, s.refusal = sent, logTime, nil
 		s.renewals.send()
@@ -104,12 +107,14 @@ func (s *Session) noteRenewal(sent instant, logTime int64) {
 func (s *Session) isRenewalDue() bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	return s.isRenewalDueLocked()
+	return s.untilRenewalLocked() <= 0
 }
 
-func (s *Session) isRenewalDueLocked() bool {
-	interval := shorter(s.client.ttl/3, renewalIntervalMax)
-	return s.renewed < s.renewalWanted || now()-s.renewed >= interval
+func (s *Session) untilRenewalLocked() time.Duration {
+	if s.renewed < s.renewalWanted {
+		return 0
+	}
+	return s.renewed + shorter(s.client.ttl/3, renewalIntervalMax) - now()
 }
 
 // requestRenewal has a renewal sent after the instant that it returns.
