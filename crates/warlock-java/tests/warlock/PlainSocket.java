@@ -24,11 +24,11 @@ final class PlainSocket {
         int port = Integer.parseInt(address.substring(colon + 1));
         channel = SocketChannel.open(new InetSocketAddress(address.substring(0, colon), port));
         channel.socket().setTcpNoDelay(true);
-        ownerPrefix = channel.socket().getLocalPort() + ".";
+        ownerPrefix = Integer.toString(channel.socket().getLocalPort()).concat(".");
     }
 
     void increment(String session, String lock, String counter) throws IOException {
-        String owner = ownerPrefix + ++sections;
+        String owner = ownerPrefix.concat(Long.toString(++sections));
         String token =
                 add("LOCK.ACQUIRE", lock, owner, "SESSION", session, "BLOCK", "0").exchange();
         long value = Long.parseLong(add("LOCK.GUARD", lock, token, "GET", counter).exchange());

@@ -3,9 +3,11 @@ package warlock;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.net.ProtocolException;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.net.SocketTimeoutException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -43,6 +45,9 @@ final class Tests {
                 Tests::threadsExcludeEachOtherAndNoneIsLeft,
                 Tests::aWaitThatEndsNamesTheHolderAndLeavesTheQueue,
                 Tests::manyInterruptedWaitersLeaveNothing,
+                Tests::aSecondContenderQueuesOnTheStreamAndOutlastsIt,
+                Tests::aGuestSleepsThroughItsReplyAndItsTimeoutFailsNobody,
+                Tests::threadsWithALockEachLoseNoRequest,
                 Tests::readersAndPermitsAdmitSeveralHolders,
                 Tests::theStageTellsALossFromARelease,
                 Tests::aSectionTellsWhatItHasWritten,
@@ -136,6 +141,67 @@ final class Tests {
         holder.close();
         client.lock(name).await(TIMEOUT).close();
         eventually(() -> waiters() == 0);
+    }
+
+    private void aSecondContenderQueuesOnTheStreamAndOutlastsIt() throws Exception {
+        Lock holder = client.lock(name).await();
+        var waiter = new FutureTask<>(client.lock(name)::await);
+        Threads.startDaemon("test", waiter);
+        eventually(() -> waiters() == 1);
+        eventually(() -> holder.session.stream.connection() != null);
+        holder.session.stream.connection().close(new IOException("a test"));
+        holder.close();
+        equal(!holder.contender.hasUsedStream && waiter.get().contender.hasUsedStream, true);
+        waiter.get().close();
+    }
+
+    private void aGuestSleepsThroughItsReplyAndItsTimeoutFailsNobody() throws Exception {
+        try (var server = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
+            Transport transport = new Transport();
+            transport.connect((InetSocketAddress) server.getLocalSocketAddress(), 60_000);
+            Connection connection = new Connection(null, transport, push -> {});
+            List<List<String>> ping = List.of(List.of("PING"));
+            try (Socket far = server.accept()) {
+                fails(SocketTimeoutException.class, () -> connection.exchange(ping, 1, it -> true));
+                var seen = new CompletableFuture<Reply>();
+                var guest = new FutureTask<>(
+                        () -> connection.exchange(ping, Deadline.UNLIMITED, seen::complete));
+                Thread thread = Threads.startDaemon("test", guest);
+                far.getInputStream().readNBytes(2 * Resp.encode(ping).remaining());
+                eventually(() -> thread.getState() == Thread.State.TIMED_WAITING);
+                far.getOutputStream().write(Arguments.bytes("+late\r\n+mine\r\n"));
+                eventually(() -> {
+                    connection.receive(0);
+                    return seen.isDone();
+                });
+                // The reply has arrived, so an interrupt leaves no doubt about the outcome.
+                thread.interrupt();
+                equal(guest.get().toString(), "[mine]");
+            } finally {
+                transport.close();
+            }
+        }
+    }
+
+    private void threadsWithALockEachLoseNoRequest() throws Exception {
+        List<FutureTask<Object>> tasks = new ArrayList<>();
+        while (tasks.size() < 32) {
+            String key = name + tasks.size();
+            tasks.add(new FutureTask<>(() -> {
+                for (long round = 0; round < 20; round++) {
+                    equal(client.lock(key).section(TIMEOUT, section -> {
+                        long count = section.read("GET", key).toLong();
+                        section.write("SET", key, count + 1);
+                        return count;
+                    }), round);
+                }
+                return null;
+            }));
+        }
+        tasks.forEach(it -> Threads.startDaemon("test", it));
+        for (FutureTask<Object> task : tasks) {
+            task.get();
+        }
     }
 
     private void readersAndPermitsAdmitSeveralHolders() throws Exception {

@@ -60,6 +60,11 @@ final class Acquisition {
         contender.mustRepeat = false;
         contender.mayBeQueued = true;
         Call call = client.cluster.call(deadline);
+        // A node delays a request that only queues, and the holder's reads must not wait behind it.
+        if (contender.hasRival && waitEnd.remaining() > 2 * client.cluster.attemptTimeout) {
+            contender.hasUsedStream = true;
+            call.firstOn(contender.session.stream.connection(), contender::waitsAfter);
+        }
         Reply reply;
         try {
             reply = call.sendAll(connection -> List.of(command())).get(0);

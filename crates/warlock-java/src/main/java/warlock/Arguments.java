@@ -4,7 +4,6 @@ import java.math.BigDecimal;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.regex.Pattern;
 
 /**
  * The arguments of commands. Inside this package, an argument is a string with one character for
@@ -12,7 +11,6 @@ import java.util.regex.Pattern;
  */
 final class Arguments {
     private static final int EXPONENT_MAX = 5000;
-    private static final Pattern LABEL = Pattern.compile("[!-~]{1,200}");
 
     private Arguments() {}
 
@@ -58,10 +56,12 @@ final class Arguments {
 
     /** Joins integers, encoded arguments and lists of encoded arguments into a command. */
     static List<String> join(Object... parts) {
-        List<String> command = new ArrayList<>();
+        List<String> command = new ArrayList<>(parts.length + 4);
         for (Object part : parts) {
             if (part instanceof List<?> list) {
-                list.forEach(it -> command.add((String) it));
+                for (Object it : list) {
+                    command.add((String) it);
+                }
             } else {
                 command.add(part.toString());
             }
@@ -71,7 +71,7 @@ final class Arguments {
 
     /** Checks a part of the owner of a lock. */
     static String label(String what, String label) {
-        if (!LABEL.matcher(label).matches()) {
+        if (!label.matches("[!-~]{1,200}")) {
             throw new IllegalArgumentException(
                     what + " must be 1 to 200 printable ASCII characters without spaces");
         }

@@ -5,6 +5,7 @@ import java.net.SocketTimeoutException;
 import java.util.List;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Function;
+import java.util.function.Predicate;
 
 /** Repeats commands that do no harm twice on one node after the other, until one answers. */
 final class Call {
@@ -22,6 +23,8 @@ final class Call {
     private final Link link;
     private final Deadline deadline;
     private long attemptTimeout;
+    private Connection stream;
+    private Predicate<Reply> sleepsThrough;
 
     Call(Link link, long attemptTimeout, Deadline deadline) {
         this.link = link;
@@ -29,9 +32,21 @@ final class Call {
         this.deadline = deadline;
     }
 
+    /** Makes the first attempt as a guest on the connection of a stream, unless that is null. */
+    Call firstOn(Connection connection, Predicate<Reply> predicate) {
+        stream = connection;
+        sleepsThrough = predicate;
+        return this;
+    }
+
     /** The reply to one command, which may be an error. */
     Reply send(List<String> command) throws InterruptedException {
-        return sendAll(connection -> List.of(command)).get(0);
+        return sendAll(List.of(command)).get(0);
+    }
+
+    /** Without commands, the call only connects. */
+    List<Reply> sendAll(List<List<String>> commands) throws InterruptedException {
+        return sendAll(connection -> commands);
     }
 
     /**
@@ -46,10 +61,14 @@ final class Call {
         for (int failures = 1; ; failures++) {
             Threads.checkInterrupt();
             link.checkOpen();
-            Connection connection = link.connect(timeout());
+            Connection connection = stream != null ? stream : link.connect(timeout());
             List<Reply> replies = connection == null ? null : attempt(connection, commands);
             if (replies != null) {
                 return replies;
+            } else if (stream != null) {
+                stream = null;
+                failures = 0;
+                continue;
             }
             link.checkOpen();
             if (failures >= link.targetCount()) {
@@ -81,10 +100,14 @@ final class Call {
             Connection connection, Function<Connection, List<List<String>>> commands)
             throws InterruptedException {
         List<List<String>> batch = commands.apply(connection);
+        if (batch.isEmpty()) {
+            return List.of();
+        }
         boolean wasUnknownBefore = wasUnknown;
         wasUnknown = true;
         try {
-            List<Reply> replies = link.exchange(connection, batch, timeout());
+            List<Reply> replies = stream == null ? link.exchange(connection, batch, timeout())
+                    : stream.exchange(batch, timeout(), sleepsThrough);
             wasUnknown = wasUnknownBefore;
             for (Reply reply : replies) {
                 if (reply.isError() && reply.hasCode(REPEATED)) {
@@ -95,7 +118,12 @@ final class Call {
             link.succeed();
             return replies;
         } catch (IOException failure) {
-            link.fail(connection, failure);
+            if (stream == null) {
+                link.fail(connection, failure);
+            } else if (failure instanceof SocketTimeoutException) {
+                link.avoid(connection.target);
+                link.onSilence.accept(connection.target);
+            }
             return null;
         }
     }

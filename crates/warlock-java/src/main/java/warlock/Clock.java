@@ -17,14 +17,20 @@ final class Clock {
     private static final RandomAccessFile UPTIME = openUptime();
 
     /** What this clock is ahead of the steady one. The offset never falls. */
-    private static long offset = UPTIME == null ? 0 : Long.MIN_VALUE / 2;
+    private static volatile long offset = UPTIME == null ? 0 : Long.MIN_VALUE / 2;
     /** The steady time of the last adjustment, and what the date was ahead then. */
-    private static long adjusted = steady() - READ_INTERVAL;
-    private static long dateOffset = System.currentTimeMillis() - steady();
+    private static volatile long adjusted = steady() - READ_INTERVAL;
+    private static volatile long dateOffset = System.currentTimeMillis() - steady();
 
     private Clock() {}
 
-    static synchronized long now() {
+    static long now() {
+        long now = steady();
+        long step = System.currentTimeMillis() - now - dateOffset;
+        return Math.abs(step) > JITTER || now - adjusted >= READ_INTERVAL ? adjust() : now + offset;
+    }
+
+    private static synchronized long adjust() {
         long now;
         long date;
         do {

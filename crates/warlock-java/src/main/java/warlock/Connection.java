@@ -2,34 +2,49 @@ package warlock;
 
 import java.io.IOException;
 import java.net.ProtocolException;
+import java.net.SocketTimeoutException;
 import java.nio.ByteBuffer;
 import java.nio.channels.SelectionKey;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 
 /**
  * Pipelines the requests of many threads, and has no thread of its own.
  *
  * <p>A caller queues its request. Unless another caller is writing, it then writes all that is
  * queued. One of the waiting callers reads, and wakes each of the others when its replies are
- * complete. So a caller that is alone wakes no thread.
+ * complete. So a caller that is alone wakes no thread. While woken callers have yet to run, new
+ * requests stay queued, and the last of those callers sends them in one write.
  */
 final class Connection {
+    /** How long a request may stay queued for a woken caller that does not get to run. */
+    private static final long DEFERRAL_MAX = 50;
+
     /** The commands of one caller, which wait for their replies. */
     private static final class Request {
         final long sent = Clock.steady();
         final List<Reply> replies = new ArrayList<>();
         final int count;
+        /** Null unless the caller is a guest. */
+        final Predicate<Reply> sleepsThrough;
         /** Null once the caller has left. The replies are then dropped. */
-        Thread caller = Thread.currentThread();
+        volatile Thread caller = Thread.currentThread();
         volatile boolean isAnswered;
+        boolean isWoken;
 
-        Request(int count) {
+        Request(int count, Predicate<Reply> sleepsThrough) {
             this.count = count;
+            this.sleepsThrough = sleepsThrough;
+        }
+
+        boolean isGuest() {
+            return sleepsThrough != null;
         }
     }
 
@@ -51,6 +66,8 @@ final class Connection {
     private final Deque<ByteBuffer> unsent = new ArrayDeque<>();
     private Thread reader;
     private boolean isWriting;
+    /** The callers that have their replies, and have not left yet. */
+    private int woken;
 
     Connection(Members.Target target, Transport transport, Consumer<Reply> pushes) {
         this.target = target;
@@ -61,17 +78,25 @@ final class Connection {
     /** Sends the commands in one piece. A node that is silent for the timeout fails all callers. */
     List<Reply> exchange(List<List<String>> commands, long timeout)
             throws IOException, InterruptedException {
+        return exchange(commands, timeout, null);
+    }
+
+    /**
+     * With a predicate, the caller is a guest on a connection that another thread keeps reading. A
+     * guest never reads, and its timeout fails no other caller. A reply that the predicate accepts
+     * does not wake the guest, which then returns at its next wake-up or at the timeout.
+     */
+    List<Reply> exchange(List<List<String>> commands, long timeout, Predicate<Reply> sleepsThrough)
+            throws IOException, InterruptedException {
         ByteBuffer bytes = Resp.encode(commands);
-        Request request = new Request(commands.size());
+        Request request = new Request(commands.size(), sleepsThrough);
         try {
-            enqueue(request, bytes);
-            if (!isBlocked) {
-                write();
-            }
-            await(request, timeout);
+            await(request, timeout, enqueue(request, bytes));
         } catch (IOException | RuntimeException | Error error) {
             // After an OutOfMemoryError too, replies may no longer match their requests.
-            close(error);
+            if (!request.isGuest() || !(error instanceof SocketTimeoutException)) {
+                close(error);
+            }
             if (!request.isAnswered) {
                 throw error;
             }
@@ -128,7 +153,8 @@ final class Connection {
         transport.close();
     }
 
-    private synchronized void enqueue(Request request, ByteBuffer bytes) throws IOException {
+    /** Returns whether to leave the write to a woken caller. */
+    private synchronized boolean enqueue(Request request, ByteBuffer bytes) throws IOException {
         checkOpen();
         try {
             unanswered.add(request);
@@ -138,6 +164,7 @@ final class Connection {
             failure = error;
             throw error;
         }
+        return woken > 0;
     }
 
     private void checkOpen() throws IOException {
@@ -146,17 +173,26 @@ final class Connection {
         }
     }
 
-    private void await(Request request, long timeout) throws IOException, InterruptedException {
-        while (!request.isAnswered) {
+    private void await(Request request, long timeout, boolean isDeferred)
+            throws IOException, InterruptedException {
+        if (!isDeferred) {
+            write();
+        }
+        for (; !request.isAnswered; isDeferred = false) {
             checkOpen();
             Threads.checkInterrupt();
             long remaining = remaining(request, timeout);
-            if (!becomeReader()) {
-                Threads.park(remaining);
+            long wait = isDeferred ? Math.min(remaining, DEFERRAL_MAX) : remaining;
+            if (request.isGuest() || !becomeReader()) {
+                LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(wait));
             } else if (!request.isAnswered) {
-                read(remaining);
+                read(wait);
             }
-            if (remaining <= 0 && remaining(request, timeout) <= 0) {
+            if (request.isAnswered) {
+                return;
+            } else if (isDeferred) {
+                write();
+            } else if (remaining <= 0 && remaining(request, timeout) <= 0) {
                 throw Transport.silence(timeout);
             }
         }
@@ -173,27 +209,40 @@ final class Connection {
         return reader == Thread.currentThread();
     }
 
-    /** Hands the reading over to the caller that will wait longest. */
     private void leave(Request request) {
+        boolean mustWrite = false;
+        boolean isNeeded;
         synchronized (this) {
             if (request != null) {
                 request.caller = null;
+                mustWrite = request.isWoken && --woken == 0 && !unsent.isEmpty();
             }
-            if (reader != null && reader != Thread.currentThread()) {
-                return;
+            isNeeded = reader != null && reader != Thread.currentThread() || handOver();
+        }
+        if (isRetired && !isNeeded) {
+            close(new IOException("the client has left it"));
+        } else if (mustWrite) {
+            try {
+                write();
+            } catch (IOException | RuntimeException | Error error) {
+                close(error);
             }
-            reader = null;
+        }
+    }
+
+    /** Leaves the reading to the caller that will wait longest. False if there is none. */
+    private boolean handOver() {
+        reader = null;
+        if (!unanswered.isEmpty()) {
             for (var others = unanswered.descendingIterator(); others.hasNext(); ) {
-                Thread caller = others.next().caller;
-                if (caller != null) {
-                    LockSupport.unpark(caller);
-                    return;
+                Request other = others.next();
+                if (other.caller != null && !other.isGuest()) {
+                    LockSupport.unpark(other.caller);
+                    return true;
                 }
             }
         }
-        if (isRetired) {
-            close(new IOException("the client has left it"));
-        }
+        return false;
     }
 
     private void read(long timeout) throws IOException {
@@ -208,7 +257,7 @@ final class Connection {
                 if (reply.isPush()) {
                     pushes.accept(reply);
                 } else {
-                    LockSupport.unpark(deliver(reply));
+                    wake(deliver(reply), reply);
                 }
             }
         }
@@ -217,8 +266,8 @@ final class Connection {
         }
     }
 
-    /** Returns the thread to wake, or null. */
-    private synchronized Thread deliver(Reply reply) throws IOException {
+    /** Returns the request if it is complete and its caller sleeps, or else null. */
+    private synchronized Request deliver(Reply reply) throws IOException {
         Request request = unanswered.peek();
         if (request == null) {
             throw new ProtocolException("it sent a reply without a request: " + reply);
@@ -228,12 +277,24 @@ final class Connection {
             return null;
         }
         unanswered.remove().isAnswered = true;
-        return request.caller == reader ? null : request.caller;
+        if (request.caller == null || request.caller == reader) {
+            return null;
+        } else if (!request.isGuest()) {
+            request.isWoken = true;
+            woken++;
+        }
+        return request;
+    }
+
+    private static void wake(Request request, Reply reply) {
+        if (request != null && !(request.isGuest() && request.sleepsThrough.test(reply))) {
+            LockSupport.unpark(request.caller);
+        }
     }
 
     private void write() throws IOException {
         synchronized (this) {
-            if (isWriting) {
+            if (isWriting || isBlocked && reader != Thread.currentThread()) {
                 return;
             }
             isWriting = true;

@@ -19,9 +19,13 @@ final class Contender {
     final LockRequest request;
     final String owner;
     final Signal signal = new Signal();
+    /** Whether the session already had a holder or a waiter of the lock. */
+    final boolean hasRival;
 
     /** Whether the cluster may have the request in its queue. */
     volatile boolean mayBeQueued;
+    /** Whether the request went to the stream's connection, so a cancellation must follow it. */
+    volatile boolean hasUsedStream;
     /** Whether an attempt without a reply may still be executed, even after the release. */
     volatile boolean isUncertain;
     /** Whether the request may be missing from the queue. */
@@ -40,10 +44,11 @@ final class Contender {
     private String endReason = UNKNOWN_END;
     private boolean isRevoked;
 
-    Contender(Session session, LockRequest request, String owner) {
+    Contender(Session session, LockRequest request, String owner, boolean hasRival) {
         this.session = session;
         this.request = request;
         this.owner = owner;
+        this.hasRival = hasRival;
     }
 
     String name() {
@@ -59,6 +64,12 @@ final class Contender {
         synchronized (session.mutex) {
             return granted > ended ? granted : 0;
         }
+    }
+
+    /** Whether the waiter has nothing to do after this reply, until it is woken. */
+    boolean waitsAfter(Reply reply) {
+        return reply.raw().equals("QUEUED") && !mustRepeat && grant() == 0
+                && signal.outcome() == null;
     }
 
     /** Makes the grant the application's, if there is one. */

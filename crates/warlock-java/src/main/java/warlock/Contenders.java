@@ -1,5 +1,6 @@
 package warlock;
 
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
@@ -15,6 +16,8 @@ final class Contenders {
     private final Map<String, Contender> byOwner = new HashMap<>();
     /** Former contenders whose request may still arrive, and be granted with nobody to use it. */
     private final Map<String, Contender> uncertain = new LinkedHashMap<>();
+    /** The number of contenders in `byOwner`, by the first name of their lock. */
+    private final Map<String, Integer> byName = new HashMap<>();
     private long count;
 
     Contenders(Session session, Releaser releaser) {
@@ -25,9 +28,12 @@ final class Contenders {
     /** Adds a contender, with an owner that no other has had or will have. */
     Contender add(LockRequest request) {
         synchronized (session.mutex) {
-            String owner = request.label + "#" + session.id + "." + ++count;
-            Contender contender = new Contender(session, request, owner);
-            byOwner.put(owner, contender);
+            // The first use of each `+` on strings takes the JVM milliseconds.
+            String owner = new StringBuilder(64).append(request.label).append('#')
+                    .append(session.id).append('.').append(++count).toString();
+            boolean hasRival = byName.containsKey(request.names.get(0));
+            Contender contender = new Contender(session, request, owner, hasRival);
+            enter(contender);
             return contender;
         }
     }
@@ -38,7 +44,7 @@ final class Contenders {
             contender.isAbandoned = true;
             if (contender.mayBeQueued || contender.grant() != 0) {
                 releaser.wake();
-            } else if (byOwner.remove(contender.owner) != null && contender.isUncertain) {
+            } else if (remove(contender) && contender.isUncertain) {
                 uncertain.put(contender.owner, contender);
                 if (uncertain.size() > UNCERTAIN_MAX) {
                     Iterator<String> oldest = uncertain.keySet().iterator();
@@ -52,16 +58,24 @@ final class Contenders {
 
     List<Contender> abandoned() {
         synchronized (session.mutex) {
-            return byOwner.values().stream().filter(it -> it.isAbandoned).toList();
+            List<Contender> abandoned = new ArrayList<>();
+            for (Contender contender : byOwner.values()) {
+                if (contender.isAbandoned) {
+                    abandoned.add(contender);
+                }
+            }
+            return abandoned;
         }
     }
 
     /** Applies the reply to SESSION.WATCH. Later events may have been applied before. */
     void onSnapshot(Reply snapshot) {
         Map<String, Reply> listed = new HashMap<>();
-        snapshot.field("requests").list().forEach(it -> listed.put(it.at(0).raw(), it));
         synchronized (session.mutex) {
-            listed.forEach((owner, it) -> onGrant(owner, it.at(1).integer(), it.at(2).integer()));
+            for (Reply it : snapshot.field("requests").list()) {
+                listed.put(it.at(0).raw(), it);
+                onGrant(it.at(0).raw(), it.at(1).integer(), it.at(2).integer());
+            }
             for (Contender contender : List.copyOf(byOwner.values())) {
                 Reply request = listed.getOrDefault(contender.owner, Reply.NIL);
                 if (request.at(1).integer() == 0) {
@@ -114,8 +128,30 @@ final class Contenders {
         byOwner.values().forEach(it -> it.lose(reason));
     }
 
+    private void enter(Contender contender) {
+        byName.put(contender.name(), byName.getOrDefault(contender.name(), 0) + 1);
+        session.resumeChecks();
+        byOwner.put(contender.owner, contender);
+    }
+
+    private boolean remove(Contender contender) {
+        if (byOwner.remove(contender.owner) == null) {
+            return false;
+        }
+        int others = byName.get(contender.name()) - 1;
+        if (others == 0) {
+            byName.remove(contender.name());
+        } else {
+            byName.put(contender.name(), others);
+        }
+        return true;
+    }
+
     private void onGrant(String owner, long token, long time) {
-        Contender contender = byOwner.computeIfAbsent(owner, uncertain::remove);
+        if (uncertain.containsKey(owner)) {
+            enter(uncertain.remove(owner));
+        }
+        Contender contender = byOwner.get(owner);
         if (contender != null) {
             contender.onGrant(token, time);
             if (contender.isAbandoned) {

@@ -20,6 +20,8 @@ import warlock.Members.Target;
 final class Link {
     /** After so long without traffic, a connection is checked before a command is in doubt. */
     private static final long IDLE_CHECK = 100;
+    /** How often a connection in use asks for the members again. */
+    private static final long DISCOVERY_INTERVAL = 30_000;
 
     /** Learns of a node that hangs, so the client's other link can leave it too. */
     volatile Consumer<Target> onSilence = target -> {};
@@ -27,7 +29,6 @@ final class Link {
     private final Connector connector;
     private final Members members;
     private final int protocol;
-    private final long discoveryInterval;
     private final Consumer<Reply> pushes;
     private final ReentrantLock connecting = new ReentrantLock();
     private volatile Connection current;
@@ -39,23 +40,21 @@ final class Link {
     private final Map<Target, Exception> failures = new HashMap<>();
     private Target preferred;
 
-    private Link(Connector connector, int protocol, long discoveryInterval,
-            Consumer<Reply> pushes) {
+    private Link(Connector connector, int protocol, Consumer<Reply> pushes) {
         this.connector = connector;
         this.protocol = protocol;
-        this.discoveryInterval = discoveryInterval;
         this.pushes = pushes;
         members = connector.members;
     }
 
     /** The link for commands speaks RESP2, whose forms of replies the application sees. */
     static Link forCommands(Connector connector) {
-        return new Link(connector, 2, 2000, push -> {});
+        return new Link(connector, 2, push -> {});
     }
 
     /** A link for a session's stream, which begins at the node that serves this link. */
     synchronized Link forStream(Consumer<Reply> listener) {
-        Link link = new Link(connector, 3, 60_000, listener);
+        Link link = new Link(connector, 3, listener);
         link.preferred = preferred;
         return link;
     }
@@ -94,7 +93,7 @@ final class Link {
         if (!nextDiscovery.hasPassed()) {
             return connection.exchange(commands, timeout);
         }
-        nextDiscovery = Deadline.after(discoveryInterval);
+        nextDiscovery = Deadline.after(DISCOVERY_INTERVAL);
         List<List<String>> all = new ArrayList<>(commands);
         all.add(Connector.hello(protocol));
         List<Reply> replies = connection.exchange(all, timeout);
@@ -126,7 +125,7 @@ final class Link {
     void avoid(Target target) {
         Connection connection = current();
         if (connection != null && connection.target.equals(target)) {
-            record(target, new SocketTimeoutException("no answer to a renewal"));
+            record(target, new SocketTimeoutException("no answer on the session's connection"));
             connection.retire();
         }
     }
@@ -188,7 +187,7 @@ final class Link {
                 preferred = target;
             }
             Connection connection = connector.open(target, protocol, pushes, timeout);
-            nextDiscovery = Deadline.after(discoveryInterval);
+            nextDiscovery = Deadline.after(DISCOVERY_INTERVAL);
             current = connection;
             if (isClosed) {
                 close();

@@ -50,7 +50,7 @@ final class Logins {
     }
 
     private Login loginOf(Map<String, String> from) throws IOException {
-        boolean isGiven = !(given.user() + given.password()).isEmpty();
+        boolean isGiven = !given.user().isEmpty() || !given.password().isEmpty();
         String user = isGiven ? given.user() : from.getOrDefault("user", "");
         String password = isGiven ? given.password() : from.getOrDefault("password", "");
         boolean hasCa = from.containsKey("[ca]");

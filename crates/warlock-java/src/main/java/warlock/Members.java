@@ -8,7 +8,7 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
+import java.util.Objects;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
@@ -18,7 +18,19 @@ final class Members {
     private static final int ADDRESSES_MAX = 64;
 
     /** One address of a node. The address is null while the node's name has none. */
-    record Target(Node node, InetSocketAddress address) {}
+    record Target(Node node, InetSocketAddress address) {
+        // As in Node, these methods are written out for a fast start.
+        @Override
+        public boolean equals(Object other) {
+            return other instanceof Target it && node.equals(it.node)
+                    && Objects.equals(address, it.address);
+        }
+
+        @Override
+        public int hashCode() {
+            return Objects.hash(node, address);
+        }
+    }
 
     private final List<Node> given;
     private final boolean discovers;
@@ -35,15 +47,19 @@ final class Members {
 
     synchronized List<Target> targets() {
         List<Target> targets = new ArrayList<>();
-        names.values().forEach(it -> targets.addAll(it.value()));
+        for (Cached<List<Target>> name : names.values()) {
+            targets.addAll(name.value());
+        }
         return targets;
     }
 
     /** The target itself while it is listed, or else one that replaces it. */
     Target current(Target target) {
         List<Target> targets = targets();
-        return targets.contains(target) ? target : targets.stream()
-                .filter(it -> target != null && it.node.equals(target.node))
+        if (target == null || targets.contains(target)) {
+            return target == null ? targets.get(0) : target;
+        }
+        return targets.stream().filter(it -> it.node.equals(target.node))
                 .findFirst().orElse(targets.get(0));
     }
 
@@ -94,10 +110,12 @@ final class Members {
             Reply voters = hello.field("voters");
             for (int index = 0; index < voters.list().size(); index += 2) {
                 long voter = voters.at(index).integer();
-                Node.parse(voters.at(index + 1).raw())
-                        .filter(it -> isUsable(it, source, exposesPassword))
-                        .or(() -> Optional.ofNullable(learned.get(voter)))
-                        .ifPresent(it -> found.put(voter, it));
+                Node node = Node.parse(voters.at(index + 1).raw()).orElse(null);
+                if (node != null && isUsable(node, source, exposesPassword)) {
+                    found.put(voter, node);
+                } else if (learned.containsKey(voter)) {
+                    found.put(voter, learned.get(voter));
+                }
             }
             view = hello.field("view").integer();
             learned = found;
@@ -106,9 +124,14 @@ final class Members {
     }
 
     private void updateNames() {
-        List<Node> nodes = Stream.concat(given.stream(), learned.values().stream()).toList();
+        List<Node> nodes = new ArrayList<>(given);
+        nodes.addAll(learned.values());
         names.keySet().retainAll(nodes);
-        nodes.forEach(node -> names.computeIfAbsent(node, Members::follow));
+        for (Node node : nodes) {
+            if (!names.containsKey(node)) {
+                names.put(node, follow(node));
+            }
+        }
     }
 
     /** Begins the first look-up at once, so the addresses are known before an outage. */

@@ -27,11 +27,23 @@ record Node(String host, int port) {
     }
 
     boolean isLoopback() {
-        return host.matches("localhost|::1|127(\\.\\d+){3}");
+        return host.equals("localhost") || host.equals("::1")
+                || host.startsWith("127.") && isNumeric();
     }
 
     boolean isUnspecified() {
         return host.equals("0.0.0.0") || host.equals("::");
+    }
+
+    // The JVM takes tens of milliseconds to generate these two methods for a record.
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof Node it && host.equals(it.host) && port == it.port;
+    }
+
+    @Override
+    public int hashCode() {
+        return 31 * host.hashCode() + port;
     }
 
     @Override

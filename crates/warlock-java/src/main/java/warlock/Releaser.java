@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Function;
+import java.util.stream.Collectors;
 
 /** Gives back grants and queue positions: for a caller, or in the background until it succeeds. */
 final class Releaser {
@@ -88,12 +89,15 @@ final class Releaser {
     private int giveBack(List<Contender> abandoned) throws InterruptedException {
         Map<Contender, Long> tokens = new HashMap<>();
         abandoned.forEach(it -> tokens.put(it, it.grant()));
-        List<Contender> queued =
-                abandoned.stream().filter(it -> tokens.get(it) == 0 && it.mayBeQueued).toList();
-        Map<Contender, Reply> replies = sendForEach(queued, Releaser::cancelCommand);
+        Map<Boolean, List<Contender>> queued = abandoned.stream()
+                .filter(it -> tokens.get(it) == 0 && it.mayBeQueued)
+                .collect(Collectors.partitioningBy(it -> it.hasUsedStream));
+        Connection stream = session.stream.connection();
+        var replies = sendForEach(queued.get(false), null, Releaser::cancelCommand);
+        replies.putAll(sendForEach(queued.get(true), stream, Releaser::cancelCommand));
         replies.forEach((it, reply) -> tokens.put(it, reply.isError() ? 0 : reply.integer()));
         List<Contender> granted = abandoned.stream().filter(it -> tokens.get(it) != 0).toList();
-        replies.putAll(sendForEach(granted, it -> releaseCommand(it, tokens.get(it))));
+        replies.putAll(sendForEach(granted, null, it -> releaseCommand(it, tokens.get(it))));
         int refused = 0;
         for (Contender contender : abandoned) {
             refused += retire(contender, tokens.get(contender), replies.get(contender)) ? 0 : 1;
@@ -123,12 +127,13 @@ final class Releaser {
     }
 
     private Map<Contender, Reply> sendForEach(
-            List<Contender> contenders, Function<Contender, List<String>> command)
+            List<Contender> contenders, Connection stream, Function<Contender, List<String>> command)
             throws InterruptedException {
         Map<Contender, Reply> replies = new HashMap<>();
         if (!contenders.isEmpty()) {
             List<List<String>> commands = contenders.stream().map(command).toList();
-            List<Reply> received = cluster.call(cluster.deadline()).sendAll(connection -> commands);
+            List<Reply> received =
+                    cluster.call(cluster.deadline()).firstOn(stream, it -> false).sendAll(commands);
             for (int index = 0; index < received.size(); index++) {
                 replies.put(contenders.get(index), received.get(index));
             }

@@ -120,8 +120,12 @@ public final class Section {
 
     private synchronized List<String> steps() {
         List<String> steps = new ArrayList<>();
-        writes.forEach(it -> steps.addAll(Arguments.join("WRITE", it.size(), it)));
-        reads.forEach(it -> steps.addAll(Arguments.join("READ", it.size(), it)));
+        for (List<String> write : writes) {
+            steps.addAll(Arguments.join("WRITE", write.size(), write));
+        }
+        for (List<String> read : reads) {
+            steps.addAll(Arguments.join("READ", read.size(), read));
+        }
         return steps;
     }
 
@@ -133,7 +137,7 @@ public final class Section {
         List<List<String>> queries = new ArrayList<>(List.of(read));
         queries.addAll(writes.subList(resolved, writes.size()));
         queries.replaceAll(it -> Arguments.join("LOCK.GETKEYS", it));
-        List<Reply> keys = session.cluster.call(session.cluster.deadline()).sendAll(it -> queries);
+        List<Reply> keys = session.cluster.call(session.cluster.deadline()).sendAll(queries);
         for (Reply written : keys.subList(1, keys.size())) {
             writesUnnamedKeys |= written.checked().isNil();
             written.list().forEach(it -> writtenKeys.add(it.raw()));

@@ -1,10 +1,10 @@
 package warlock;
 
 import java.util.HashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.NavigableSet;
-import java.util.TreeSet;
+import java.util.Set;
 
 /**
  * Numbers the calls that the cluster must execute exactly once. The serials of a client grow across
@@ -20,7 +20,8 @@ final class Serials {
     }
 
     private final Cluster cluster;
-    private final NavigableSet<Long> running = new TreeSet<>();
+    /** In ascending order. */
+    private final Set<Long> running = new LinkedHashSet<>();
     /** For each session, the highest serial that was given up and may still be executed. */
     private final Map<Long, Long> unknown = new HashMap<>();
     private long next = 1;
@@ -98,7 +99,7 @@ final class Serials {
     }
 
     private synchronized long lowest() {
-        return running.isEmpty() ? next : running.first();
+        return running.isEmpty() ? next : running.iterator().next();
     }
 
     private synchronized void awaitLowestAbove(long serial, Deadline deadline)

@@ -4,11 +4,12 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 
 /** Keeps all locks and session keys of a client alive with one renewal. */
 public final class Session {
-    /** Timers stop while the machine sleeps, so the threads read the clock this often. */
-    static final long CHECK_INTERVAL = 100;
+    /** Timers stop while the machine sleeps, so a thread reads the clock this often. */
+    private static final long CHECK_INTERVAL = 100;
 
     private interface Job {
         void run() throws InterruptedException;
@@ -31,6 +32,8 @@ public final class Session {
     private long logTime;
     private long used = Clock.steady();
     private boolean isKept;
+    /** The thread that reads the clock, while it rests because nothing relies on the session. */
+    private Thread resting;
     private boolean hasEnded;
     /** What has ended one of the threads. */
     private volatile Throwable crash;
@@ -116,9 +119,18 @@ public final class Session {
     boolean use(boolean keep) {
         synchronized (mutex) {
             used = Clock.steady();
-            isKept |= keep;
+            if (keep) {
+                isKept = true;
+                resumeChecks();
+            }
             return isAlive();
         }
+    }
+
+    /** Something relies on the session from now on. The caller holds the mutex. */
+    void resumeChecks() {
+        LockSupport.unpark(resting);
+        resting = null;
     }
 
     /** If memory runs out in this method, the next call completes it. */
@@ -181,12 +193,21 @@ public final class Session {
     private void checkTimes() throws InterruptedException {
         while (isAlive()) {
             Thread.sleep(Math.min(CHECK_INTERVAL, grace() / 4));
+            if (untilRenewal() <= 0) {
+                stream.wakeUp();
+            }
+            long rest = 0;
             synchronized (mutex) {
                 contenders.checkHolds();
-                if (!isKept && contenders.size() == 0 && Clock.steady() - used > client.idleMax) {
+                if (!isKept && contenders.size() == 0) {
+                    rest = used + client.idleMax - Clock.steady();
+                    resting = Thread.currentThread();
+                }
+                if (rest < 0) {
                     end("the session held nothing");
                 }
             }
+            Threads.park(Math.min(rest, client.ttl / 3));
         }
     }
 

@@ -16,9 +16,9 @@ final class SessionStream {
     private volatile boolean omitsOwnChanges = true;
     private volatile boolean isRenewing;
     private volatile String refusal;
+    private volatile Connection watched;
 
     // Only the thread that renews uses these fields.
-    private Connection watched;
     private boolean watchedOmitsOwnChanges;
     private Connection attempted;
     private long sent;
@@ -35,10 +35,10 @@ final class SessionStream {
     void run() throws InterruptedException {
         while (session.isAlive()) {
             Threads.checkInterrupt();
-            boolean isWatching = watched != null && watched.isUsable();
+            boolean isWatching = connection() != null;
             long wait = session.untilRenewal();
             if (isWatching && wait > 0 && confirmed == requested.get()) {
-                watched.receive(Math.min(wait, Session.CHECK_INTERVAL));
+                watched.receive(wait);
                 continue;
             }
             try {
@@ -48,6 +48,12 @@ final class SessionStream {
                 Thread.sleep(Math.min(session.client.ttl / 8, session.cluster.attemptTimeout));
             }
         }
+    }
+
+    /** The connection that has the stream, or null. */
+    Connection connection() {
+        Connection connection = watched;
+        return connection != null && connection.isUsable() ? connection : null;
     }
 
     /** Renews once. If the connection lacks the right stream, that is opened first. */
@@ -119,12 +125,17 @@ final class SessionStream {
         link.close();
     }
 
-    private long requestRenewal() {
-        long request = requested.incrementAndGet();
+    /** Has the thread that renews read the clock. */
+    void wakeUp() {
         Connection connection = link.current();
         if (connection != null) {
             connection.wakeUp();
         }
+    }
+
+    private long requestRenewal() {
+        long request = requested.incrementAndGet();
+        wakeUp();
         return request;
     }
 }

@@ -8,7 +8,7 @@ final class Threads {
     private Threads() {}
 
     static Thread startDaemon(String name, Runnable job) {
-        Thread thread = new Thread(null, job, "warlock-" + name, 0, false);
+        Thread thread = new Thread(null, job, "warlock-".concat(name), 0, false);
         thread.setDaemon(true);
         thread.start();
         return thread;

@@ -24,6 +24,7 @@ class Transport {
     private SocketChannel channel;
     private Selector selector;
     private SelectionKey key;
+    private int interest;
 
     /** The caller closes the transport after a failure. */
     void connect(InetSocketAddress address, long timeout) throws IOException, InterruptedException {
@@ -57,7 +58,10 @@ class Transport {
     /** Returns those of the operations that are ready: none after a wake-up or the timeout. */
     final int await(int operations, long timeout) throws IOException {
         try {
-            key.interestOps(operations);
+            if (interest != operations) {
+                key.interestOps(operations);
+                interest = operations;
+            }
             int count = timeout > 0
                     ? selector.select(it -> {}, timeout) : selector.selectNow(it -> {});
             return count == 0 ? 0 : key.readyOps();

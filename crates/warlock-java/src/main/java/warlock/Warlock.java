@@ -6,6 +6,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
@@ -107,7 +108,7 @@ public final class Warlock implements AutoCloseable {
 
     /** Whether the cluster knows the command as one that only reads. */
     boolean isRead(List<String> command) {
-        return readCommands.contains(command.get(0).toLowerCase(Locale.ROOT));
+        return readCommands.contains(command.get(0).toUpperCase(Locale.ROOT));
     }
 
     /** The oldest holder of a lock, or nil. */
@@ -139,13 +140,17 @@ public final class Warlock implements AutoCloseable {
     /** A session that fails to start holds nothing, and ends by itself. */
     private void open(Deadline deadline) throws InterruptedException {
         List<String> open = Arguments.join("SESSION.OPEN", ttl, "NAME", cluster.clientName);
-        List<Reply> replies = cluster.call(deadline).sendAll(connection -> readCommands == null
+        List<Reply> replies = cluster.call(deadline).sendAll(readCommands == null
                 ? List.of(open, List.of("LOCK.READCOMMANDS")) : List.of(open));
-        replies.forEach(Reply::checked);
+        long id = replies.get(0).checked().integer();
         if (readCommands == null) {
-            readCommands = Set.copyOf(replies.get(1).list().stream().map(Reply::raw).toList());
+            Set<String> names = new HashSet<>();
+            for (Reply name : replies.get(1).checked().list()) {
+                names.add(name.raw().toUpperCase(Locale.ROOT));
+            }
+            readCommands = names;
         }
-        Session session = new Session(this, replies.get(0).integer());
+        Session session = new Session(this, id);
         try {
             session.stream.renew(deadline);
             synchronized (threads) {
@@ -177,8 +182,12 @@ public final class Warlock implements AutoCloseable {
         private Builder(String... addresses) {
             for (String address : addresses) {
                 // The address is not quoted, because a URL may hold a password.
-                nodes.add(Node.parse(address).orElseThrow(() -> new IllegalArgumentException(
-                        "an address is HOST:PORT, with an IPv6 host in brackets")));
+                Optional<Node> node = Node.parse(address);
+                if (node.isEmpty()) {
+                    throw new IllegalArgumentException(
+                            "an address is HOST:PORT, with an IPv6 host in brackets");
+                }
+                nodes.add(node.get());
             }
             if (nodes.isEmpty()) {
                 throw new IllegalArgumentException("give the address of at least one node");
@@ -235,10 +244,11 @@ public final class Warlock implements AutoCloseable {
         public Warlock connect() throws InterruptedException {
             Logins logins = new Logins(credentials, new Login(user, password, tls, false, false));
             Members members = new Members(List.copyOf(nodes), discovers);
-            String label = name == null ? host() + ":" + ProcessHandle.current().pid() : name;
+            String label = name != null ? name
+                    : String.join(":", host(), Long.toString(ProcessHandle.current().pid()));
             Cluster cluster = new Cluster(new Connector(label, members, logins), ttl, timeout);
             try {
-                cluster.send(Connector.hello(2));
+                cluster.call(cluster.deadline()).sendAll(List.of());
             } catch (InterruptedException | RuntimeException error) {
                 cluster.link.close();
                 throw error;
