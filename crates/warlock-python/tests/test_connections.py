@@ -1,8 +1,12 @@
 """How callers share connections."""
 
 import asyncio
+import math
+import random
 import re
 import signal
+import sys
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -112,16 +116,68 @@ def test_threads_and_tasks_share_a_connection(cluster: Cluster, relay: Relay, na
         assert any(is_shared(form, run) for run in range(5)), form
 
 
+@pytest.mark.parametrize("pass_seconds", [0, math.inf])
+def test_no_thread_waits_for_one_that_has_returned(
+    warlock: Warlock, name: str, monkeypatch: pytest.MonkeyPatch, pass_seconds: float
+) -> None:
+    """Threads stop at a barrier, and no timer makes up for a forgotten write, read or wake-up."""
+    monkeypatch.setattr("warlock_client._core.channel.CHECK_INTERVAL", 2 * PATIENCE)
+    monkeypatch.setattr("warlock_client._core.channel.PASS_SECONDS_MAX", pass_seconds)
+    monkeypatch.setattr("warlock_client._core.channel.UNANSWERED_MAX", 6)
+    barrier, interval = threading.Barrier(8, timeout=PATIENCE), sys.getswitchinterval()
+
+    def work(number: int) -> None:
+        for turn in range(200):
+            for call in range(random.randrange(4)):
+                text = f"{number}.{turn}.{call}".encode()
+                assert guarded.eval_ro("return ARGV[1]", 0, text) == text
+            barrier.wait()
+
+    sys.setswitchinterval(1e-6)
+    try:
+        with warlock.lock(name) as lock, ThreadPoolExecutor(barrier.parties) as pool:
+            guarded: Any = lock.guarded
+            list(pool.map(work, range(barrier.parties)))
+    finally:
+        sys.setswitchinterval(interval)
+
+
+def test_a_request_that_will_queue_has_another_connection_than_reads(
+    cluster: Cluster, relay: Relay, name: str, threads: ThreadPoolExecutor
+) -> None:
+    """A stall makes a client connect again, so one run with the least logins is enough."""
+
+    def count_logins() -> list[int]:
+        relay.requests.clear()
+        counts, waiters = [], []
+        with Warlock(f"127.0.0.1:{relay.port}", discover=False, **STEADY) as warlock:
+            lock = warlock.lock(name)
+            with lock:
+                for count in range(1, 4):
+                    waiters.append(threads.submit(lock(lambda: None)))
+                    cluster.await_waiters(name, count)
+                    counts.append(logins(relay))
+            for waiter in waiters:
+                waiter.result(PATIENCE)
+            session = warlock._client.latest_session()
+            assert session and not session.requests.last_queued
+        return counts
+
+    assert any(count_logins() == [2, 3, 3] for _ in range(5))
+
+
 def test_more_tasks_call_than_the_window_of_serials_takes(
     cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("warlock_client._core.calls.WINDOW", 300)
+    monkeypatch.setattr("warlock_client._core.calls.LONG_INTERVAL", 2 * PATIENCE)
 
     async def main() -> None:
         client = warlock_client.asyncio.Warlock(cluster.address, **STEADY)
         async with client, client.lock(name) as lock:
             calls: Any = (lock.guarded.incr(name) for _ in range(400))
-            assert sorted(await asyncio.gather(*calls)) == [*range(1, 401)]
+            counts = await asyncio.wait_for(asyncio.gather(*calls), PATIENCE)
+            assert sorted(counts) == [*range(1, 401)]
 
     asyncio.run(main())
 
@@ -153,3 +209,4 @@ def test_replies_may_arrive_in_any_pieces(size: int) -> None:
     assert replies == [[b"a\r\nb", [], [None]], [-7], [b"key", None], b""]
     assert [type(it) is Push for it in replies] == [False, True, False, False]
     pytest.raises(ValueError, parser.feed, b"+" * 70_000)
+    pytest.raises(ValueError, Parser().feed, b"$1\r\nab\r\n")

@@ -4,6 +4,7 @@ Each call has a serial of the session, and names the lowest serial for which a c
 The cluster refuses all below it, so a call that was given up cannot take effect later.
 """
 
+from heapq import heappop, heappush
 from typing import Any
 
 from redis import RedisError
@@ -13,7 +14,7 @@ from .cluster import Batch, Cluster
 from .native import Mutex, now
 from .resp import ErrorReply, Words, pack
 from .retry import Retry
-from .runtime import Runtime, Signal
+from .runtime import LONG_INTERVAL, Runtime, Signal
 
 # A serial must be less than this above the lowest one.
 WINDOW = 4096
@@ -25,7 +26,9 @@ class Calls:
         self._cluster = cluster
         self._pending: dict[int, Retry] = {}  # In ascending order.
         self._next = 1
-        self._mutex, self._ended = Mutex(), Signal()
+        # A heap of the serials that callers need the lowest one to pass.
+        self._awaited: list[tuple[int, int, Signal]] = []
+        self._mutex = Mutex()
 
     def lowest(self) -> int:
         with self._mutex:
@@ -67,7 +70,10 @@ class Calls:
             self._end(serial, is_unknown=not is_decided and retry.unknown > 0)
 
     async def await_lowest_above(self, runtime: Runtime, serial: int, deadline: float) -> None:
-        if not await runtime.until(self._ended, lambda: self.lowest() > serial, deadline):
+        passed = Signal()
+        with self._mutex:
+            heappush(self._awaited, (serial, id(passed), passed))
+        if not await runtime.until(passed, lambda: self.lowest() > serial, deadline, LONG_INTERVAL):
             raise Unavailable("no node has answered the earlier commands of this client")
 
     def expire(self) -> None:
@@ -81,4 +87,5 @@ class Calls:
             if is_unknown:
                 self.unknown = max(self.unknown, serial)
             self._pending.pop(serial, None)
-        self._ended.notify()
+            while self._awaited and self._awaited[0][0] < self.lowest():
+                heappop(self._awaited)[2].notify()

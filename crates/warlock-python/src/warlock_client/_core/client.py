@@ -55,8 +55,9 @@ class Client:
         self.runtime, self.codec = runtime, codec
         self.members = Members(logins.latest, discovers)
         self.is_closed = False
-        # The held locks of each thread or task, the latest last.
-        self.holds: weakref.WeakKeyDictionary[object, list[Any]] = weakref.WeakKeyDictionary()
+        # The held locks of each thread or task with their contenders, the latest last.
+        self.holds: weakref.WeakKeyDictionary[object, dict[Any, Any]]
+        self.holds = weakref.WeakKeyDictionary()
         self._logins, self._name, self._ttl, self._timeout = logins, name, ttl, timeout
         self._processes: dict[int, Process] = {}
         CLIENTS.add(self)

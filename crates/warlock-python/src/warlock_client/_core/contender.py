@@ -14,6 +14,7 @@ from .native import log, now
 from .requests import CAUSES, Leftover, Request
 from .resp import Words, checked, encode, is_error, pack, pairs
 from .retry import Retry
+from .runtime import LONG_INTERVAL
 from .session import Session
 from .terms import Terms
 
@@ -155,7 +156,10 @@ class Contender:
         if self._must_warn and not request.grant():
             self._warn_of_own_lock()
         await self.client.runtime.until(
-            request.changed, lambda: request.grant() or request.must_send or lease.loss(), deadline
+            request.changed,
+            lambda: request.grant() or request.must_send or lease.loss(),
+            deadline,
+            LONG_INTERVAL,
         )
         if self._take_grant():
             return True

@@ -21,10 +21,10 @@ from .terms import Terms
 class BaseHeldLock:
     """One entry into a lock. Those of a reentrant lock share a grant, which ends with the last."""
 
-    def __init__(self, contender: Contender, lock: object, holds: "list[Any]") -> None:
+    def __init__(self, contender: Contender, lock: object, holds: dict[Any, Contender]) -> None:
         self._contender, self._lock, self._holds = contender, lock, holds
         self._handled = sys.exc_info()[1]
-        holds.append(self)
+        holds[self] = contender
 
     def __repr__(self) -> str:
         return f"<HeldLock {self._contender.terms} token={self.token}>"
@@ -54,22 +54,13 @@ class BaseHeldLock:
         elif pending is None and self in self._holds and not self._loss.lease.is_inherited:
             self._contender.check()
 
-    def _forget(self) -> None:
-        try:  # noqa: SIM105
-            self._holds.remove(self)
-        except ValueError:
-            pass
-
     def _abandon(self) -> None:
-        self._forget()
+        self._holds.pop(self, None)
         if not self._holds or self._is_last():
             self._contender.abandon()
 
     def _is_last(self) -> bool:
-        for other in self._holds.copy():
-            if other is not self and other._contender is self._contender:
-                return False
-        return True
+        return [*self._holds.values()].count(self._contender) <= (self in self._holds)
 
 
 T = TypeVar("T")
@@ -83,13 +74,14 @@ async def acquire(
     client: Client, terms: Terms, kind: type[Held], holder: object, lock: object = None
 ) -> Held:
     """Waits for a grant to a thread or task, or enters a reentrant lock of it again."""
-    holds, must_warn = client.holds.setdefault(holder, []), False
+    holds, must_warn = client.holds.setdefault(holder, {}), False
     if holds or terms.is_reentrant:
-        if contender := find_reentry(terms, holds):
+        related = sharing_a_name(terms, holds)
+        if contender := find_reentry(terms, related):
             return kind(contender, lock, holds)
         # A task that a block has started, as by `gather`, may expect to enter again.
         outer = [it() for it in ENTERED.get()] if terms.is_reentrant else []
-        own = {it._contender for it in [*holds, *outer] if it and it.remaining}
+        own = {it._contender for it in [*related, *outer] if it and it.remaining}
         must_warn = bool(own) and terms.may_wait_for([it.terms for it in own])
     contender = Contender(client, terms, must_warn)
     try:
@@ -97,12 +89,19 @@ async def acquire(
         return kind(contender, lock, holds)
     except BaseException:
         contender.abandon()
-        holds[:] = [it for it in holds if it._contender is not contender]
+        for held in sharing_a_name(terms, holds):
+            if held._contender is contender:
+                holds.pop(held, None)
         raise
 
 
+def sharing_a_name(terms: Terms, holds: dict[Any, Contender]) -> list[Any]:
+    is_unrelated = {*terms.names}.isdisjoint
+    return [held for held, it in holds.copy().items() if not is_unrelated(it.terms.names)]
+
+
 def find_reentry(terms: Terms, holds: list[BaseHeldLock]) -> Contender | None:
-    for held in reversed(holds.copy()):
+    for held in reversed(holds):
         contender = held._contender
         if not terms.is_same_lock(contender.terms):
             continue
@@ -112,7 +111,7 @@ def find_reentry(terms: Terms, holds: list[BaseHeldLock]) -> Contender | None:
                 raise ValueError(f"give max_hold to the outermost entry into lock {terms}")
             return contender
         if not held.remaining:
-            held._forget()  # A program need not release what it has lost.
+            held._holds.pop(held, None)  # A program need not release what it has lost.
     return None
 
 
@@ -142,7 +141,7 @@ class BaseLock(Generic[Held]):
 
     def _own(self, holder: object) -> Held:
         """The latest entry of a thread or task, if possible one by this object."""
-        holds: list[Held] = self._client.holds.get(holder, []).copy()
+        holds: list[Held] = sharing_a_name(self._terms, self._client.holds.get(holder, {}))
         if not (same := [it for it in holds if self._terms.is_same_lock(it._contender.terms)]):
             raise RuntimeError(f"this thread or task does not hold lock {self._terms}")
         return max(reversed(same), key=lambda it: it._lock is self)

@@ -49,7 +49,7 @@ def pairs(reply: list[Any]) -> dict[Any, Any]:
 def pack(words: Words) -> bytes:
     """One command. No bytecode runs for a word."""
     bulks = map(format_bulk, zip(map(len, words), words))  # noqa: B905
-    return b"*%d\r\n%b" % (len(words), b"".join(bulks))
+    return b"".join([b"*%d\r\n" % len(words), *bulks])
 
 
 def encode(*commands: Command) -> bytes:

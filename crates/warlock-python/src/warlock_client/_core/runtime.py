@@ -6,7 +6,6 @@ suspend, so `run` completes a coroutine in the caller's thread, without an event
 
 import _queue
 import asyncio
-import math
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
@@ -20,8 +19,8 @@ T = TypeVar("T")
 
 # Timers stand still while the machine is suspended, so a wait reads the clock this often.
 CHECK_INTERVAL = 0.25
-# A wait without a deadline depends on a notification, and checks its condition only this often.
-RECHECK_INTERVAL = 2.0
+# Enough for a wait of which there may be thousands, and whose end another thread announces.
+LONG_INTERVAL = 2.0
 # Tasks of one event loop that have a connection to themselves at a time.
 TURNS_MAX = 32
 
@@ -73,9 +72,14 @@ class Runtime(ABC):
     async def wait(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         """Waits for one notification, unless the condition is met already."""
 
-    async def until(self, signal: Signal, is_met: Callable[[], object], deadline: float) -> bool:
+    async def until(
+        self,
+        signal: Signal,
+        is_met: Callable[[], object],
+        deadline: float,
+        interval: float = CHECK_INTERVAL,
+    ) -> bool:
         """Waits for a condition. False if the deadline has passed first."""
-        interval = RECHECK_INTERVAL if deadline == math.inf else CHECK_INTERVAL
         while not is_met():
             if (left := deadline - now()) <= 0:
                 return False
