@@ -37,6 +37,7 @@ print(warlock.lock(name).acquire().token)
 # The client is older than the patch. Greenlets wait for each other's locks.
 PATCHED_LATE = """
 early = warlock.lock(name + ":early").acquire()
+mutex = id(early._contender.session._mutex)
 if sys.argv[3] == "gevent":
     from gevent import monkey, pool
     monkey.patch_all()
@@ -45,6 +46,7 @@ else:
     import eventlet
     eventlet.monkey_patch()
     greenlets = eventlet.GreenPool()
+assert id(early._contender.session._mutex) == mutex, "the session's thread would hang on it"
 def add(client):
     lock = client.lock(name, reentrant=True)
     count = int(lock.acquire().guarded.get(name) or 0) + 1

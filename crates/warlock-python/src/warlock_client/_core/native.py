@@ -16,13 +16,10 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from functools import partial
 from types import ModuleType
 from typing import Any
-
-# The class of the interpreter, which `threading.RLock` returns unless it is patched.
-Mutex: Callable[[], AbstractContextManager[object]] = vars(_thread)["RLock"]
 
 # macOS has only the second clock, which counts sleep there, unlike `time.monotonic`.
 CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
@@ -62,6 +59,22 @@ def original(module: ModuleType, name: str) -> Any:
 # No patch is in progress during an import, as one may be later in another thread.
 POLL, POLLIN, POLLOUT = (original(select, it) for it in ("poll", "POLLIN", "POLLOUT"))
 new_lock: Callable[[], _thread.LockType] = original(_thread, "allocate_lock")
+
+
+class Mutex:
+    """A reentrant lock of the system, for `with`.
+
+    eventlet's patch replaces each `RLock` that it finds with a lock for the greenlets of one
+    thread. It does not search slots.
+    """
+
+    __slots__ = ("__enter__", "__exit__")
+    __enter__: Callable[[], object]
+    __exit__: Callable[..., None]
+
+    def __init__(self) -> None:
+        lock = vars(_thread)["RLock"]()
+        self.__enter__, self.__exit__ = lock.__enter__, lock.__exit__
 
 
 def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
