@@ -102,7 +102,7 @@ class Actor:
         def fail() -> None:
             raise MemoryError
 
-        # The session's thread calls this several times a second.
+        # The session's thread calls this at least every other second.
         self.warlock._client._process().session.close_if_idle = fail
 
     def drop(self) -> None:

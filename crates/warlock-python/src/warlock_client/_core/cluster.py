@@ -57,7 +57,7 @@ class Batch(NamedTuple):
 class Cluster:
     """The connections of one process, except that of its session's stream.
 
-    Short commands share a channel. A transaction, a large request and a blocking read each take a
+    Short commands share channels. A transaction, a large request and a blocking read each take a
     connection to themselves, so that they neither delay nor disturb other callers.
     """
 

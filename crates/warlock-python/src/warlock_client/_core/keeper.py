@@ -20,7 +20,7 @@ from .native import now, poller, report, spawn
 from .requests import CAUSES, Leftover
 from .resp import Command, checked, encode, is_error, pairs
 from .retry import Retry
-from .runtime import BLOCKING, CHECK_INTERVAL, run
+from .runtime import BLOCKING, CHECK_INTERVAL, LONG_INTERVAL, run
 from .session import ENDED, Session
 
 # Seconds between two requests for the list of nodes, each of which accompanies a renewal.
@@ -92,7 +92,7 @@ class Keeper:
         """Returns when the lease is over, or the session needs another kind of stream."""
         session, requests, members = self._session, self._session.requests, self._cluster.members
         wait = poller(connection.descriptor, session.alarm.descriptor)
-        interval = max(self._lease.ttl * CHECK_SHARE, CHECK_INTERVAL)
+        interval = min(max(self._lease.ttl * CHECK_SHARE, CHECK_INTERVAL), LONG_INTERVAL)
         with closing(connection):
             try:
                 is_complete = requests.expects_late_attempts()

@@ -69,7 +69,7 @@ class Mutex:
     """
 
     __slots__ = ("__enter__", "__exit__")
-    __enter__: Callable[[], object]
+    __enter__: Callable[..., object]
     __exit__: Callable[..., None]
 
     def __init__(self) -> None:
