@@ -30,7 +30,7 @@ source scripts/lib/web-build.bash
 
 lint() { # --check or --write
     build_web_package
-    tool prettier --log-level warn "$1" src examples tests ./eslint.config.js '!**/dist'
+    tool prettier --log-level warn "$1" src examples tests '*.config.js' '!**/dist'
     tool eslint .
     tool tsc
     tool tsc --project tests/releases

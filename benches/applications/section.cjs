@@ -25,7 +25,7 @@ return redis.call('del', KEYS[1])`;
  * @returns {Promise<Task>}
  */
 async function onWarlock(address) {
-  const { connect } = await import('../../crates/warlock-web/dist/index.js');
+  const { connect } = await import('../../crates/warlock-web/dist/node/index.js');
   const warlock = await connect(`redis://${address}`);
   return async (name, key) => () =>
     warlock.section(name, async (section) => {

@@ -38,7 +38,7 @@ npm_install() { # directory
 build_web_package() {
     local it=crates/warlock-web
     npm_install $it
-    refresh package "$it/src $it/*.json $it/dist/*.js $it/dist/*/*.js" \
+    refresh package "$it/src $it/*.js* $it/dist/*.js $it/dist/*/*.js" \
         npm run --silent --prefix $it build
 }
 

@@ -5,10 +5,9 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { mock } from 'node:test';
-import { Standby } from '../dist/client/standby.js';
-import { connect, WarlockError } from '../dist/index.js';
+import { connect, WarlockError } from 'warlock-web';
 
-/** @typedef {import('../dist/index.js').Section} Section */
+/** @typedef {import('warlock-web').Section} Section */
 
 const settings = JSON.parse(process.argv[2]);
 const { addresses, name } = settings;
@@ -33,7 +32,7 @@ let warlock = await open(settings.credentials).catch((error) => {
   process.exit(1);
 });
 
-/** @type {import('../dist/index.js').Lock} */
+/** @type {import('warlock-web').Lock} */
 let lock;
 /** @type {Promise<typeof lock>} */
 let waiter;
@@ -95,7 +94,9 @@ const actions = {
         resolve(undefined);
         throw new Error('an unforeseen error');
       };
-      mock.method(Standby.prototype, 'cover', fail, { times: 1 });
+      mock.method(warlock.election(name).locker.locks.sessions.standby, 'cover', fail, {
+        times: 1,
+      });
     });
     await crashed;
   },

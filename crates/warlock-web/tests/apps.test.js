@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { register } from '../dist/app/index.js';
+import { register } from 'warlock-web/app';
 import { Stage, visit } from './browser.js';
 import { eventually, killMaster, PATIENCE_MS, range, Relay, size, whole } from './harness.js';
 

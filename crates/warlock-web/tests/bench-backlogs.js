@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { register } from '../dist/app/index.js';
+import { register } from 'warlock-web/app';
 import { Cluster, range } from './harness.js';
 
 const [CALLS, CHANGES, CLIENTS] = [490, 50_000, 50];

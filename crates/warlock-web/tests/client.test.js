@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'vite';
 import { IDLE_MS } from '../dist/client/sessions.js';
-import { connect, WarlockError } from '../dist/index.js';
+import { connect, WarlockError } from 'warlock-web';
 import { utf8 } from '../dist/util.js';
 import { Cluster, eventually, inTime, killMaster, PATIENCE_MS, range } from './harness.js';
 import { Relay, size, urlsOf, whole } from './harness.js';
@@ -20,7 +20,7 @@ import { Relay, size, urlsOf, whole } from './harness.js';
 const FENCED = { code: 'FENCED', outcome: 'not-executed' };
 
 const IS_RESP = new URL(import.meta.url).searchParams.has('resp');
-const PACKAGE = import.meta.resolve('../dist/index.js');
+const PACKAGE = import.meta.resolve('warlock-web');
 
 let cluster;
 const clients = [];
@@ -314,12 +314,14 @@ test('a bundle renews while its event loop is blocked, hears of a loss, and ends
 
 test('only a client of a gateway loads the code for browsers', async () => {
   const source = `import { registerHooks } from 'node:module';
-    registerHooks({ load: (url, context, next) => (console.log(url), next(url, context)) });
+    const print = (module) => (console.log(String(module.source)), module);
+    registerHooks({ load: (url, context, next) => print(next(url, context)) });
     const warlock = await (await import('${PACKAGE}')).connect('${urlOf(1)}');
     await warlock.withLock('loaded', () => undefined);
     await warlock.close();`;
   const { stdout } = await runNode('--input-type=module', '--eval', source);
-  assert.equal(/node_modules|dist\/(objects|mesh|client\/http)\//.test(stdout), !IS_RESP);
+  assert.ok(stdout.includes('RespTransport = class'));
+  assert.equal(/require\(|\b(Objects|Link|Http|Socket) = class/.test(stdout), !IS_RESP);
 });
 
 test('a release gives its reason to the history', async () => {

@@ -1,12 +1,13 @@
-// The client on the client ports: the tests of client.test.js, the decoder, serials and races.
+// The client on the client ports: the tests of client.test.js, RESP, serials and races.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Nodes } from '../dist/client/nodes.js';
 import { decodeResp } from '../dist/client/resp/decoder.js';
+import { Encoder } from '../dist/client/resp/encoder.js';
 import { Serials } from '../dist/client/serials.js';
 import './client.test.js?resp';
-import { inTime, range } from './harness.js';
+import { inTime, range, seeded } from './harness.js';
 
 /** The replies and pushes in these bytes, which arrive in pieces of `size`. */
 function decoded(text, size) {
@@ -30,6 +31,11 @@ test('replies are decoded from pieces of any size', () => {
     ['+OK\r\n', 'OK'],
     ['-ERR \xc3\xbc\r\n', { error: 'ERR \u{fc}' }],
     ['$0\r\n\r\n', ''],
+    [':9007199254740991\r\n', 2 ** 53 - 1],
+    [':-2\r\n', -2],
+    [',3\r\n', 3],
+    ['$-1\r\n', null],
+    ['!5\r\nERR \xff\r\n', { error: 'ERR \u{fffd}' }],
     ['$5\r\n\xef\xbb\xbf\r\n\r\n', '\u{feff}\r\n'],
     ['$2\r\n\xff\x00\r\n', Uint8Array.of(255, 0)],
     ['=6\r\ntxt:hi\r\n', 'hi'],
@@ -51,6 +57,23 @@ test('bytes that are not RESP are refused', () => {
     assert.throws(() => decoded(text, 4096));
   }
   assert.throws(() => decoded('*1\r\n'.repeat(2000), 4096), /nested/);
+});
+
+test('a later command changes no bytes that a socket may still hold', () => {
+  const [encoder, draw] = [new Encoder(), seeded(0)];
+  const argument = () => {
+    const length = [0, 9, 10, 99, 100, 128, 129, draw(100), draw(9000)][draw(9)];
+    const end = ['', '\u{fc}', '\u{100}', '\u{1f642}'][draw(4)];
+    return draw(4) === 0 ? new Uint8Array(length).fill(draw(256)) : 'x'.repeat(length) + end;
+  };
+  const bulk = (it) => [`$${Buffer.byteLength(it)}\r\n`, it, '\r\n'];
+  const writes = range(500).map(() => {
+    const commands = range(1 + draw(4)).map(() => range(1 + draw(11)).map(argument));
+    commands.forEach((it) => encoder.add(it));
+    const parts = commands.flatMap((it) => [`*${it.length}\r\n`, ...it.flatMap(bulk)]);
+    return [encoder.take(), Buffer.concat(parts.map((it) => Buffer.from(it)))];
+  });
+  for (const [taken, expected] of writes) assert.ok(expected.equals(taken));
 });
 
 test('a call beyond the window of serials waits for the oldest one', async () => {

@@ -7,8 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import WebSocket from 'ws';
 import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
-import { connect } from '../dist/index.js';
-import { openDocument, saved } from '../dist/yjs.js';
+import { connect } from 'warlock-web';
+import { openDocument, saved } from 'warlock-web/yjs';
 import { Stage, visit } from './browser.js';
 import {
   Cluster,

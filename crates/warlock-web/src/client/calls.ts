@@ -14,7 +14,7 @@ import { hasCode, WarlockError } from './error.js';
 import type { Serials } from './serials.js';
 import type { Sessions } from './sessions.js';
 import { isTransaction, type Operation } from './transport.js';
-import { sizeOf, type Command, type Reply } from './values.js';
+import { append, sizeOf, type Command, type Reply } from './values.js';
 
 /** The lock under which a command runs, and the serials of its session. */
 export interface Guard {
@@ -177,7 +177,7 @@ export class Calls {
         const head: Command = ['SESSION.CALL', `${session}`, `${serial}`, `${lowest}`, `${after}`];
         return isList(call)
           ? [...(call.operation as Command[]), head.concat('EXEC')]
-          : head.concat(commandOf(call));
+          : append(head, commandOf(call));
       };
       return new Request(build, this.#deadlineOf(call));
     });
@@ -229,5 +229,5 @@ function isList({ operation }: Call): boolean {
 }
 
 function commandOf({ operation, guard }: Call): Command {
-  return guard ? guard.prefix.concat(operation as Command) : (operation as Command);
+  return guard ? append(guard.prefix.slice(), operation as Command) : (operation as Command);
 }

@@ -137,6 +137,7 @@ class Batch implements Runner<void> {
   #rounds = 0;
   /** The earliest deadline of the requests in the present race. */
   #deadline = Infinity;
+  /** V8 would put an arrow function into its old generation, and the batch would follow. */
   #onAbort: (() => void) | undefined;
 
   constructor(
@@ -160,7 +161,7 @@ class Batch implements Runner<void> {
       if (!request.isDone && signal?.aborted) request.fail(abortedError());
       if (request.isDone) continue;
       if (signal && this.#rounds === 0)
-        listenersOf(signal).add((this.#onAbort ??= () => this.#drop()));
+        listenersOf(signal).add((this.#onAbort ??= this.#drop.bind(this)));
       bytes += request.size;
       hedgeMs = Math.min(hedgeMs, request.limits?.hedgeMs ?? transport.hedgeMs);
       this.#deadline = Math.min(this.#deadline, request.deadline);

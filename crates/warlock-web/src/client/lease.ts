@@ -24,6 +24,8 @@ export class Lease {
   /** The end by the clock of leases, or 0 once the lease is over. Threads share this memory. */
   readonly cell = new BigInt64Array(new (nodeProcess ? SharedArrayBuffer : ArrayBuffer)(8));
   readonly trustedMs: number;
+  /** The end when `lasts` has last read it. The other thread reports an earlier one. */
+  #knownEnd = 0;
 
   constructor(
     readonly ttl: number,
@@ -35,9 +37,14 @@ export class Lease {
 
   /** Reads the clock, and so is right at once after a pause. */
   get leftMs(): number {
+    return extendLease(this.cell, now(), 0);
+  }
+
+  /** As `leftMs > 0`, and cheaper. */
+  get lasts(): boolean {
     const time = now();
-    const leftMs = Number(Atomics.load(this.cell, 0)) - time;
-    return leftMs > 0 ? leftMs : extendLease(this.cell, time, 0);
+    if (time >= this.#knownEnd) this.#knownEnd = time + extendLease(this.cell, time, 0);
+    return time < this.#knownEnd;
   }
 
   /** Records a confirmed renewal, whose request was sent at `sentAt`. */
@@ -46,6 +53,7 @@ export class Lease {
   }
 
   end(): void {
+    this.#knownEnd = 0;
     Atomics.store(this.cell, 0, 0n);
   }
 }

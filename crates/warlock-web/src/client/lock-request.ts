@@ -1,6 +1,7 @@
 /** One acquisition of a lock, from its request until its release. */
 
 import { Ending } from '../util.js';
+import { Roster } from './roster.js';
 import type { SessionChange } from './transport.js';
 
 /** Why a lock is over although its holder has not released it. */
@@ -27,6 +28,7 @@ export class LockRequest {
   readonly over = new Ending();
   /** Whether the holder has begun to release the lock. */
   isReleasing = false;
+  index = -1;
 
   constructor(
     readonly name: string,
@@ -46,6 +48,36 @@ export class LockRequest {
     this.loss = loss;
     this.news.abort();
     this.onLoss?.();
+  }
+}
+
+/** The requests of a session. Only an event needs the owners, and a free lock causes none. */
+export class LockRequests {
+  readonly #recent = new Roster<LockRequest>();
+  readonly #byOwner = new Map<string, LockRequest>();
+
+  get size(): number {
+    return this.#recent.items.length + this.#byOwner.size;
+  }
+
+  get all(): LockRequest[] {
+    return [...this.#byOwner.values(), ...this.#recent.items];
+  }
+
+  add(request: LockRequest): void {
+    this.#recent.add(request);
+  }
+
+  get(owner: string): LockRequest | undefined {
+    for (let request; (request = this.#recent.items.at(-1)); this.#recent.delete(request)) {
+      this.#byOwner.set(request.owner, request);
+    }
+    return this.#byOwner.get(owner);
+  }
+
+  /** Returns whether the request was there. */
+  delete(request: LockRequest): boolean {
+    return this.#recent.delete(request) || this.#byOwner.delete(request.owner);
   }
 }
 

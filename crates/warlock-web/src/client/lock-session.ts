@@ -1,10 +1,10 @@
 /** The session that the locks with one TTL share. Its stream tells each request what happens. */
 
-import { onAbort, pause, randomId } from '../util.js';
+import { onAbort, pause } from '../util.js';
 import { now, performance } from './clock.js';
 import type { Dispatcher, Limits } from './dispatcher.js';
 import { hasCode, WarlockError } from './error.js';
-import { GONE, LockRequest, lossOf, OVERDUE } from './lock-request.js';
+import { GONE, LockRequest, LockRequests, lossOf, OVERDUE } from './lock-request.js';
 import type { Observer, Session } from './session.js';
 import { IDLE_MS, type Sessions } from './sessions.js';
 import { processName } from './system.js';
@@ -49,15 +49,15 @@ export class LockSessions {
 }
 
 export class LockSession implements Observer {
-  /** By owner. */
-  readonly #requests = new Map<string, LockRequest>();
+  /** That of the session, as an argument. */
+  readonly id: string;
+  readonly #requests = new LockRequests();
   /** The grants with a longest hold. */
   readonly #limited = new Set<LockRequest>();
   /** The lock's name for each owner of which an attempt is unanswered, and may still be granted. */
   readonly #doubtful = new Map<string, string>();
   /** The tokens that the session had at its latest snapshot, of all up to `lastToken`. */
   #listed = { lastToken: 0, time: 0, tokens: new Set<number>() };
-  readonly #label: string;
   #count = 0;
   /** Whether the session ends with its last request. */
   #isRetired = false;
@@ -68,14 +68,14 @@ export class LockSession implements Observer {
   constructor(
     readonly session: Session,
     readonly dispatcher: Dispatcher,
-    name: string,
+    private readonly label: string,
   ) {
-    this.#label = `${name}-${randomId()}`;
+    this.id = `${session.id}`;
     session.observer = this;
-    session.keepProgram(false);
+    session.setUsed(false);
     onAbort([session.signal], () => {
       const { detail } = session.signal.reason as WarlockError;
-      for (const request of this.#requests.values()) {
+      for (const request of this.#requests.all) {
         request.lose({ kind: 'session', reason: detail });
         request.interrupt();
       }
@@ -88,10 +88,11 @@ export class LockSession implements Observer {
 
   /** Registers a request before it is sent, because its grant may overtake the reply. */
   enter(name: string, candidate: string | undefined, maxHold: number): LockRequest {
-    const label = candidate ? `${candidate}#${this.session.id}` : this.#label;
+    const owner = `${candidate ?? this.label}#${this.id}.${(this.#count += 1)}`;
     const hold = maxHold === Infinity ? undefined : { ms: maxHold, requestedAt: now() };
-    const request = new LockRequest(name, `${label}.${(this.#count += 1)}`, hold);
-    if (this.#requests.set(request.owner, request).size === 1) this.session.keepProgram(true);
+    const request = new LockRequest(name, owner, hold);
+    this.#requests.add(request);
+    if (this.#requests.size === 1) this.session.setUsed(true);
     return request;
   }
 
@@ -128,17 +129,17 @@ export class LockSession implements Observer {
 
   /** Forgets a request of which the cluster has nothing left. */
   forget(request: LockRequest): void {
-    if (!this.#requests.delete(request.owner)) return;
+    if (!this.#requests.delete(request)) return;
     if (request.hold) this.#limited.delete(request);
     if (this.#requests.size > 0) return;
     this.#usedAt = performance.now();
-    this.session.keepProgram(false);
+    this.session.setUsed(false);
     if (this.#isRetired) this.#closeIfSpent();
   }
 
   /** Gives back, in the background, whatever the cluster has of a request. */
   abandon(request: LockRequest): void {
-    if (!this.#requests.has(request.owner)) return;
+    if (!this.#requests.get(request.owner)) return;
     request.isReleasing = true;
     const { name, owner, token, loss } = request;
     const options = loss === OVERDUE ? ['OVERDUE'] : [];
@@ -146,7 +147,7 @@ export class LockSession implements Observer {
   }
 
   releaseCommand(name: string, token: number, options: string[] = []): Command {
-    return ['LOCK.RELEASE', name, `${token}`, 'SESSION', `${this.session.id}`].concat(options);
+    return ['LOCK.RELEASE', name, `${token}`, 'SESSION', this.id, ...options];
   }
 
   onEvent(event: SessionEvent): void {
@@ -178,7 +179,7 @@ export class LockSession implements Observer {
       this.#listed = { lastToken, time, tokens: new Set(requests.map((it) => it.token)) };
     }
     const owners = new Set(requests.map((it) => it.owner));
-    for (const request of [...this.#requests.values()]) {
+    for (const request of this.#requests.all) {
       if (request.token && !request.isReleasing && this.#isUnlisted(request.token)) {
         this.#end(request);
       } else if (!request.token && !owners.has(request.owner)) {

@@ -8,6 +8,7 @@ import { hasCode, WarlockError, type Outcome } from './error.js';
 import { GONE, OVERDUE, type LockRequest } from './lock-request.js';
 import type { LockSession, LockSessions } from './lock-session.js';
 import {
+  append,
   toArgument,
   toCommand,
   toFlatCommand,
@@ -78,6 +79,7 @@ export class Lock {
   readonly name: string;
   /** The fencing token. A later grant has a greater one. */
   readonly token: number;
+  readonly #token: string;
   #isLetGo = false;
   #ending: AbortController | undefined;
   /** The result of the first release, which is undefined if that has found the lock lost. */
@@ -93,7 +95,7 @@ export class Lock {
     this.locks = locks;
     this.name = request.name;
     this.token = request.token;
-    request.onLoss = () => this.#ending?.abort(this.lostError());
+    this.#token = `${request.token}`;
   }
 
   /** @internal Throws at once if an argument is wrong. */
@@ -127,6 +129,7 @@ export class Lock {
     if (!this.#ending) {
       const { isHeld } = this;
       this.#ending = new AbortController();
+      this.request.onLoss = () => this.#ending!.abort(this.lostError());
       if (!isHeld) this.#ending.abort(this.lostError());
       keepCurrent(this.#ending.signal, () => this.isHeld);
     }
@@ -149,7 +152,7 @@ export class Lock {
   /** @internal As `guard`. Without `isRead`, the catalog tells. */
   async execute(command: Command, isRead?: boolean): Promise<Reply> {
     if (!this.isHeld) throw this.#fencedError();
-    const guard = { prefix: this.#guardPrefix, serials: this.locks.session.serials };
+    const guard = { prefix: this.#guardPrefix(), serials: this.locks.session.serials };
     try {
       return await this.calls.command(command, guard, isRead);
     } catch (error) {
@@ -159,7 +162,7 @@ export class Lock {
 
   /** As `guard`, and releases the lock in the same step, even if the command fails. */
   async releaseAfter(...args: Word[]): Promise<Reply> {
-    const guarded = [...this.#guardPrefix, ...toFlatCommand(args)];
+    const guarded = [...this.#guardPrefix(), ...toFlatCommand(args)];
     if (!this.isHeld) throw this.#fencedError();
     const reply = await this.#releaseBy(async () => {
       this.request.isReleasing = true;
@@ -219,9 +222,9 @@ export class Lock {
       const taken = serials.take(1, deadline);
       const serial = typeof taken === 'number' ? taken : await taken;
       this.request.isReleasing = true;
-      const head: Command = ['LOCK.COMMIT', `${session.id}`, `${serial}`, `${serials.lowest}`];
-      head.push(this.name, `${this.token}`);
-      const command = head.concat(steps);
+      const head: Command = ['LOCK.COMMIT', this.locks.id, `${serial}`, `${serials.lowest}`];
+      head.push(this.name, this.#token);
+      const command = append(head, steps);
       const call = dispatcher.submit(() => command, { deadline });
       try {
         const decided = await serials.track(serial, call.result.promise);
@@ -240,8 +243,8 @@ export class Lock {
     return new WarlockError('lost', detail, outcome);
   }
 
-  get #guardPrefix(): Command {
-    return ['LOCK.GUARD', this.name, `${this.token}`];
+  #guardPrefix(): Command {
+    return ['LOCK.GUARD', this.name, this.#token];
   }
 
   /** `FENCED` if the cluster has ended the hold, and `lost` if only this client has. */
@@ -288,7 +291,7 @@ export class Lock {
   /** Whether a `FENCED` is about this lock. A guarded command may be refused for another token. */
   async #isFenced(): Promise<boolean> {
     if (this.request.loss?.kind === 'fenced') return true;
-    const check = this.locks.dispatcher.read(['LOCK.CHECK', this.name, `${this.token}`]);
+    const check = this.locks.dispatcher.read(['LOCK.CHECK', this.name, this.#token]);
     if (!hasCode(await check.catch((error: unknown) => error), 'FENCED')) return false;
     if (!this.#isLetGo) await this.#noteLoss();
     return true;

@@ -5,6 +5,7 @@ import type { Receiver, Signal, Timer } from '../util.js';
 import { performance } from './clock.js';
 import { abortedError, WarlockError } from './error.js';
 import type { Endpoint, Nodes } from './nodes.js';
+import { Roster } from './roster.js';
 
 const BACKOFF_MIN_MS = 20;
 const BACKOFF_MAX_MS = 250;
@@ -52,8 +53,8 @@ export class Attempt<T> extends Ending implements Receiver<T> {
 export class Races {
   /** The latest answer, and the number of its race. */
   progress: { endpoint: Endpoint; race: number } | undefined;
-  /** Each race knows its index. */
-  readonly all: Race<unknown>[] = [];
+  readonly #roster = new Roster<Race<unknown>>();
+  readonly all: readonly Race<unknown>[] = this.#roster.items;
   #count = 0;
   #inForeground = 0;
   #timer: Timer | undefined;
@@ -61,14 +62,13 @@ export class Races {
 
   /** Returns the number of the race. */
   add(race: Race<unknown>): number {
-    race.index = this.all.push(race) - 1;
+    this.#roster.add(race);
     if (!race.rules.isBackground && this.#inForeground++ === 0) keepProgram(this.#timer, true);
     return (this.#count += 1);
   }
 
   delete(race: Race<unknown>): void {
-    const last = this.all.pop()!;
-    if (last !== race) this.all[(last.index = race.index)] = last;
+    this.#roster.delete(race);
     if (!race.rules.isBackground && --this.#inForeground === 0) keepProgram(this.#timer, false);
   }
 
@@ -99,7 +99,7 @@ export class Races {
 export class Race<T> {
   /** When the race needs the timer, by `performance.now()`. */
   dueAt = Infinity;
-  index = 0;
+  index = -1;
   #isOver = false;
   #number = 0;
   #deadline = Infinity;

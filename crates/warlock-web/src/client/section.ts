@@ -3,7 +3,7 @@
 import type { Catalog } from './catalog.js';
 import { hasCode, WarlockError } from './error.js';
 import type { Lock, LockOptions } from './lock.js';
-import { toFlatCommand, toText, type Command, type Reply, type Word } from './values.js';
+import { append, toFlatCommand, toText, type Command, type Reply, type Word } from './values.js';
 
 /** The reads and writes of the function that `section` runs. */
 export class Section {
@@ -111,5 +111,5 @@ export class Section {
 
 function addStep(steps: Command, kind: string, command: Command): void {
   steps.push(kind, `${command.length}`);
-  command.forEach((it) => steps.push(it));
+  append(steps, command);
 }

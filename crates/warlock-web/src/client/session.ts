@@ -13,6 +13,9 @@ import type { SessionEvent, Stream } from './transport.js';
 /** Timers stand still while the device sleeps, so the clock is read this often. */
 const CHECK_MS = 250;
 
+/** Without a lock or a waiter, nobody needs to hear of the end at once. */
+const IDLE_CHECK_MS = 1000;
+
 /** The shortest time between two new streams. */
 const RECONNECT_PAUSE_MS = 20;
 
@@ -47,7 +50,11 @@ export class Session {
   readonly #ending = new AbortController();
   #isOver = false;
   #timer: Timer | undefined;
-  #keepsProgram = true;
+  /** Whether somebody relies on the session, which then keeps Node from exiting. */
+  #isUsed = true;
+  #isTimerIdle = false;
+  /** Whether the next renewal waits for its time. */
+  #isResting = false;
   #current: { endpoint: Endpoint; stream: Stream; omitsOwn: boolean } | undefined;
   #omitsOwn = true;
   /** Aborts when a renewal is wanted at once. */
@@ -77,7 +84,7 @@ export class Session {
   /** Whether the cluster still has it. */
   get isAlive(): boolean {
     if (!this.#isOver) this.owner.standby.catchUp();
-    if (!this.#isOver && this.lease.leftMs <= 0) {
+    if (!this.#isOver && !this.lease.lasts) {
       const { message } = this.failure ?? this.owner.transport.nodes.failure;
       this.lose(`no renewal was confirmed in time (${message})`);
     }
@@ -98,19 +105,19 @@ export class Session {
     this.#keep().catch((error: unknown) => this.lose(`its renewals have failed: ${String(error)}`));
   }
 
-  /** @internal Sets whether the session keeps Node from exiting. */
-  keepProgram(isKept: boolean): void {
-    this.#keepsProgram = isKept;
-    keepProgram(this.#timer, isKept && !this.#isOver);
+  /** @internal Sets whether somebody relies on the session. */
+  setUsed(isUsed: boolean): void {
+    this.#isUsed = isUsed;
+    if (isUsed && this.#isTimerIdle) this.#startTimer(CHECK_MS);
+    else keepProgram(this.#timer, isUsed && !this.#isOver);
   }
 
   /** @internal Reads the clock now, and again when something is due. */
   check(): void {
     const dueMs = this.observer?.check() ?? Infinity;
     if (!this.isAlive) return;
-    clearTimeout(this.#timer);
-    const startTimer = this.#keepsProgram ? setTimeout : inBackground;
-    this.#timer = startTimer(() => this.check(), Math.min(this.lease.leftMs, dueMs, CHECK_MS));
+    if (this.#isResting && this.#renewalDueMs <= 0) this.#hurry.abort();
+    this.#startTimer(dueMs);
   }
 
   /** @internal Takes an event of any stream, also of one that lags behind another. */
@@ -141,6 +148,19 @@ export class Session {
     this.#timer = inBackground(() => void this.close().catch(() => undefined), graceMs);
   }
 
+  #startTimer(dueMs: number): void {
+    if (this.#isOver) return;
+    clearTimeout(this.#timer);
+    this.#isTimerIdle = !this.#isUsed;
+    const ms = Math.min(this.lease.leftMs, dueMs, this.#isUsed ? CHECK_MS : IDLE_CHECK_MS);
+    this.#timer = (this.#isUsed ? setTimeout : inBackground)(() => this.check(), ms);
+  }
+
+  get #renewalDueMs(): number {
+    const { leftMs, trustedMs, ttl } = this.lease;
+    return leftMs - trustedMs + ttl / 3;
+  }
+
   #end(reason: string): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -156,9 +176,11 @@ export class Session {
   async #keep(): Promise<void> {
     const { lease, signal } = this;
     while (this.isAlive) {
-      const dueMs = lease.leftMs - lease.trustedMs + lease.ttl / 3;
+      const dueMs = this.#renewalDueMs;
       if (this.#current && !this.#hurry.aborted && dueMs > 0) {
-        await pause(Math.min(dueMs, 4 * CHECK_MS), this.#hurry, true);
+        this.#isResting = true;
+        await pause(dueMs, this.#hurry, true);
+        this.#isResting = false;
         continue;
       }
       const [renewed, isNew] = [this.#renewed, !this.#current];

@@ -51,7 +51,8 @@ export class Standby {
 
   /** Passes on what the thread has heard of the sessions. This needs no event loop. */
   catchUp(): void {
-    if (!this.#hasReports || Atomics.exchange(this.#hasReports, 0, 0) === 0) return;
+    if (!this.#hasReports || Atomics.load(this.#hasReports, 0) === 0) return;
+    Atomics.store(this.#hasReports, 0, 0);
     while (this.#reports) {
       const received = builtin('worker_threads').receiveMessageOnPort(this.#reports);
       if (!received) return;

@@ -15,8 +15,6 @@ export interface Thread extends Port {
 
 export interface NetSocket extends Emitter {
   write(data: string | Uint8Array): void;
-  cork(): void;
-  uncork(): void;
   setNoDelay(isOn: boolean): void;
   setKeepAlive(isOn: boolean, ms: number): void;
   unref(): void;

@@ -47,6 +47,12 @@ export function toArgument(arg: Word): string | Uint8Array {
   throw new TypeError(`an argument is a string, a finite number or a Uint8Array, not ${kind}`);
 }
 
+/** Adds words to a command. Unlike `concat`, a loop needs no call into the runtime. */
+export function append(command: Command, words: Command): Command {
+  for (let index = 0; index < words.length; index += 1) command.push(words[index]!);
+  return command;
+}
+
 /** An argument or a key as text. Equal bytes give equal text. */
 export function toText(value: string | Uint8Array): string {
   return typeof value === 'string' ? value : new TextDecoder().decode(value);

@@ -59,7 +59,7 @@ export class Waiter {
       for (;;) {
         const known = this.locks.find(ttl);
         const locks = known ?? (await this.#open());
-        if (this.#isStopped) throw abortedError();
+        if (this.#isStopped()) throw abortedError();
         // A session that has ended meanwhile would tell the request nothing.
         if (known || locks.session.isAlive) {
           const request = (this.#request = locks.enter(name, candidate, maxHold));
@@ -82,7 +82,7 @@ export class Waiter {
         if (performance.now() >= this.#answerBy) throw this.#unavailable();
       }
     } catch (error) {
-      if (this.#isStopped)
+      if (this.#isStopped())
         throw this.locks.sessions.closing.aborted ? closedError() : abortedError();
       throw error instanceof WarlockError ? error.withOutcome('not-executed') : error;
     } finally {
@@ -91,16 +91,16 @@ export class Waiter {
   }
 
   /** Whether the caller has given up, or the client closes. */
-  get #isStopped(): boolean {
+  #isStopped(): boolean {
     return this.locks.sessions.closing.aborted || this.terms.signal?.aborted === true;
   }
 
-  get #leftMs(): number {
+  #leftMs(): number {
     return this.#deadline === Infinity ? Infinity : this.#deadline - performance.now();
   }
 
-  get #hedgeMs(): number {
-    return Math.min(this.#dispatcher.transport.hedgeMs, Math.max(this.#leftMs / 2, HEDGE_MIN_MS));
+  #hedgeMs(): number {
+    return Math.min(this.#dispatcher.transport.hedgeMs, Math.max(this.#leftMs() / 2, HEDGE_MIN_MS));
   }
 
   #unavailable(): WarlockError {
@@ -126,7 +126,7 @@ export class Waiter {
     return this.#stoppable(async (stop) => {
       while (!stop.aborted) {
         try {
-          const opening = this.locks.open(this.terms.ttl, { hedgeMs: this.#hedgeMs });
+          const opening = this.locks.open(this.terms.ttl, { hedgeMs: this.#hedgeMs() });
           const opened = await within(this.#answerBy - performance.now(), opening, stop);
           if (!opened) throw this.#unavailable();
           return opened;
@@ -159,9 +159,9 @@ export class Waiter {
       locks.noteQueued();
       answerBy = this.#deadline + ANSWER_MS;
       // The session keeps Node from exiting.
-      while (!request.news.aborted && this.#leftMs > 0)
-        await pause(this.#leftMs, request.news, true);
-      if (isDone(request) || this.#leftMs <= 0) break;
+      while (!request.news.aborted && this.#leftMs() > 0)
+        await pause(this.#leftMs(), request.news, true);
+      if (isDone(request) || this.#leftMs() <= 0) break;
       request.news = new Ending();
     }
     if (!isDone(request)) await this.#leave(locks, request, answerBy);
@@ -169,7 +169,7 @@ export class Waiter {
 
   /** Ends a wait whose time is over. Throws, unless the request is done in the last moment. */
   async #leave(locks: LockSession, request: LockRequest, deadline: number): Promise<void> {
-    const limits = { deadline, hedgeMs: this.#hedgeMs, signal: request.over };
+    const limits = { deadline, hedgeMs: this.#hedgeMs(), signal: request.over };
     if (this.terms.wait > 0) {
       // Only an answer shows that the lock is busy, and not the cluster unavailable.
       const cancel = ['LOCK.CANCEL', request.name, request.owner];
@@ -187,21 +187,15 @@ export class Waiter {
   #acquire(locks: LockSession, request: LockRequest, answerBy: number): Request {
     const { wait, mode, also } = this.terms;
     const build = () => {
-      const words: Command = [
-        'LOCK.ACQUIRE',
-        request.name,
-        request.owner,
-        'SESSION',
-        `${locks.session.id}`,
-      ];
+      const words: Command = ['LOCK.ACQUIRE', request.name, request.owner, 'SESSION', locks.id];
       if (wait === Infinity) words.push('QUEUE', '0');
-      else if (wait > 0) words.push('QUEUE', `${Math.max(Math.ceil(this.#leftMs), 1)}`);
+      else if (wait > 0) words.push('QUEUE', `${Math.max(Math.ceil(this.#leftMs()), 1)}`);
       if (request.hold) words.push('HOLD', `${request.hold.ms}`);
       if (mode.length > 0) words.push(...mode);
       return also.length > 0 ? words.concat('ALSO', also) : words;
     };
     const deadline = wait === Infinity ? undefined : answerBy;
-    const limits = { deadline, hedgeMs: this.#hedgeMs, signal: request.over };
+    const limits = { deadline, hedgeMs: this.#hedgeMs(), signal: request.over };
     return this.#dispatcher.submit(build, limits, wait > 0 && locks.isContended);
   }
 

@@ -40,7 +40,8 @@ export async function webSocketClass(
   isBackground = false,
 ): Promise<typeof WebSocket> {
   if (!nodeProcess) return WebSocket;
-  const name = 'ws';
+  // A bundler would follow a constant name, also after the package's own has inlined it.
+  const name = ['ws'].join();
   const module: unknown = await import(/* @vite-ignore */ /* webpackIgnore: true */ name).catch(
     () => {
       const detail = 'this needs the package ws: in a bundle, mark warlock-web as external';

@@ -8,16 +8,12 @@ import { builtin, nodeProcess, type NetSocket, type Pems } from '../system.js';
 import { isTls, socketOptions } from '../urls.js';
 import type { Command, Reply } from '../values.js';
 import { decodeResp, type Decoding } from './decoder.js';
+import { Encoder } from './encoder.js';
 
 const KEEP_ALIVE_MS = 15_000;
 
-/** The most bytes of one read, and of the text that is joined for a write. */
-const CHUNK_BYTES = 64 * 1024;
-
-const { Buffer } = builtin('buffer');
-
 /** All connections read into this buffer, because the decoder keeps nothing of it. */
-const received = new Uint8Array(CHUNK_BYTES);
+const received = new Uint8Array(64 * 1024);
 
 /** The status that a gateway gives to each code. Any other error is a mistake, with 400. */
 const STATUSES: Record<string, number> = {
@@ -50,9 +46,7 @@ export class Connection {
   readonly #socket: NetSocket;
   readonly #batches: Batch[] = [];
   #error: WarlockError | undefined;
-  /** What the next write sends: the parts, and then the text. */
-  readonly #parts: (string | Uint8Array)[] = [];
-  #text = '';
+  readonly #encoder = new Encoder();
   #isWriteDue = false;
   #heardAt = 0;
 
@@ -111,7 +105,7 @@ export class Connection {
     if (commands.length === 0) return done.resolve([]);
     const isIdle = this.#batches.push({ count: commands.length, replies: [], done }) === 1;
     if (isIdle) this.#heardAt = performance.now();
-    this.#encode(commands);
+    for (let index = 0; index < commands.length; index += 1) this.#encoder.add(commands[index]!);
     if (this.#isWriteDue) return;
     this.#isWriteDue = true;
     if (isIdle && commands.length === 1) this.#write();
@@ -122,37 +116,9 @@ export class Connection {
     this.#fail('has lost its connection');
   }
 
-  #encode(commands: Command[]): void {
-    let text = this.#text;
-    for (let index = 0; index < commands.length; index += 1) {
-      const command = commands[index]!;
-      text += `*${command.length}\r\n`;
-      for (let at = 0; at < command.length; at += 1) {
-        const arg = command[at]!;
-        const length = typeof arg === 'string' ? Buffer.byteLength(arg) : arg.length;
-        if (typeof arg === 'string' && text.length + length < CHUNK_BYTES) {
-          text += `$${length}\r\n${arg}\r\n`;
-        } else {
-          this.#parts.push(`${text}$${length}\r\n`, arg);
-          text = '\r\n';
-        }
-      }
-    }
-    this.#text = text;
-  }
-
   readonly #write = (): void => {
-    const socket = this.#socket;
-    if (this.#parts.length === 0) {
-      socket.write(this.#text);
-    } else {
-      socket.cork();
-      for (const part of this.#parts.splice(0)) socket.write(part);
-      socket.write(this.#text);
-      socket.uncork();
-    }
-    this.#text = '';
     this.#isWriteDue = false;
+    this.#socket.write(this.#encoder.take());
   };
 
   #receive(reply: Reply): void {
