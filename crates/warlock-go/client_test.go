@@ -315,6 +315,15 @@ func TestLargeBinaryValuesSurvive(t *testing.T) {
 	equal(t, values[0].String() == value && values[1].IsNil(), true)
 }
 
+func TestALargeRequestHasMoreTimeBeforeItIsRepeated(t *testing.T) {
+	client, name := start(t)
+	client.cluster.silence = silenceMin
+	large, slow := command{"EXISTS", strings.Repeat("a", 8<<20)}, command{"BLPOP", name, "1"}
+	response := must(client.cluster.send(background, large, slow))
+	equal(t, response.reply(), nil)
+	equal(t, response.wasUnknown, false)
+}
+
 func TestAnObserverFollowsTheLeader(t *testing.T) {
 	client, name := start(t)
 	lock := must(client.Lock(background, name, Candidate("a#1")))

@@ -11,6 +11,9 @@ const (
 	// The cluster recognizes a late duplicate of a lock request only after the lesser time.
 	silenceMin, silenceMax = 500 * time.Millisecond, 2 * time.Second
 	backoffMin, backoffMax = 20 * time.Millisecond, 250 * time.Millisecond
+	// timePerByte is what a slow network and slow disks may take. The buffers of the sockets hide
+	// that progress, and each repeat of a large request would begin anew.
+	timePerByte = 4 * time.Microsecond
 )
 
 // A cluster repeats commands that do no harm twice until a node answers. All goroutines share one
@@ -91,10 +94,11 @@ func (c *cluster) repeat(
 ) (result response, err error) {
 	deadline := now() + c.timeout
 	// A node that hangs must leave time for the next one.
-	silence := c.silence
+	patience := c.timeout / 2
 	if end, ok := ctx.Deadline(); ok {
-		silence = shorter(silence, time.Until(end)/2)
+		patience = shorter(patience, time.Until(end)/2)
 	}
+	silence := shorter(c.silence, patience)
 	for backoff := time.Duration(0); ; stream = nil {
 		connection := stream
 		if stream == nil || stream.failure() != nil || ctx.Err() != nil {
@@ -102,9 +106,11 @@ func (c *cluster) repeat(
 				return result, err
 			}
 		}
+		commands := build()
 		result.sent = now()
+		silence = longer(silence, shorter(time.Duration(bytesOf(commands))*timePerByte, patience))
 		silence = longer(silenceMin, shorter(silence, deadline-result.sent))
-		replies, wasSent, err := c.dialer.roundTrip(ctx, connection, silence, build()...)
+		replies, wasSent, err := c.dialer.roundTrip(ctx, connection, silence, commands...)
 		if err != nil {
 			result.wasUnknown = result.wasUnknown || wasSent
 		} else if err = temporaryError(replies); err == nil {

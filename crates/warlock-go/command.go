@@ -63,4 +63,13 @@ func (c command) appendTo(output []byte) []byte {
 	return output
 }
 
+func bytesOf(commands []command) (count int) {
+	for _, command := range commands {
+		for _, argument := range command {
+			count += len(argument)
+		}
+	}
+	return count
+}
+
 func decimal(number int64) string { return strconv.FormatInt(number, 10) }

@@ -56,6 +56,7 @@ final class Tests {
                 Tests::interruptsMixUpNoRepliesOnTheSharedConnection,
                 Tests::theEndOfAnyThreadLosesTheLocksAndWakesTheWaiters,
                 Tests::largeBinaryValuesSurvive,
+                Tests::aLargeRequestHasMoreTimeBeforeItIsRepeated,
                 Tests::anObserverFollowsTheLeader,
                 Tests::repliesHaveLimits,
                 Tests::repliesMayArriveInAnyPieces,
@@ -323,6 +324,13 @@ final class Tests {
         List<Reply> values = lock.execute("MGET", name, name + "text", name + "missing").list();
         equal(Arrays.equals(values.get(0).bytes(), value) && values.get(2).isNil(), true);
         equal(values.get(1).text(), "\u20ac");
+    }
+
+    private void aLargeRequestHasMoreTimeBeforeItIsRepeated() throws Exception {
+        Call call = new Call(client.cluster.link, Call.ATTEMPT_MIN, client.cluster.deadline());
+        List<String> large = List.of("EXISTS", "a".repeat(8 << 20));
+        equal(call.sendAll(List.of(large, List.of("BLPOP", name, "1"))).get(1).isNil(), true);
+        equal(call.wasUnknown, false);
     }
 
     private void anObserverFollowsTheLeader() throws Exception {

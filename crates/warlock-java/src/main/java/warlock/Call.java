@@ -12,6 +12,11 @@ final class Call {
     /** The cluster recognizes a late duplicate of a lock request only after this time. */
     static final long ATTEMPT_MIN = 500;
 
+    /**
+     * What a slow network and slow disks take in a millisecond. The buffers of the sockets hide
+     * that progress, and each repeat of a large request would begin anew.
+     */
+    private static final long BYTES_PER_MILLISECOND = 250;
     private static final long BACKOFF_MIN = 20;
     private static final long BACKOFF_MAX = 250;
     private static final String[] REPEATED =
@@ -61,7 +66,7 @@ final class Call {
         for (int failures = 1; ; failures++) {
             Threads.checkInterrupt();
             link.checkOpen();
-            Connection connection = stream != null ? stream : link.connect(timeout());
+            Connection connection = stream != null ? stream : link.connect(timeout(List.of()));
             List<Reply> replies = connection == null ? null : attempt(connection, commands);
             if (replies != null) {
                 return replies;
@@ -91,8 +96,15 @@ final class Call {
     }
 
     /** A node that hangs must leave time for the next one. */
-    private long timeout() {
-        return Math.max(ATTEMPT_MIN, Math.min(attemptTimeout, deadline.remaining() / 2));
+    private long timeout(List<List<String>> batch) {
+        long bytes = 0;
+        for (List<String> command : batch) {
+            for (String argument : command) {
+                bytes += argument.length();
+            }
+        }
+        long wanted = Math.max(attemptTimeout, bytes / BYTES_PER_MILLISECOND);
+        return Math.max(ATTEMPT_MIN, Math.min(wanted, deadline.remaining() / 2));
     }
 
     /** Null after a failure. */
@@ -106,8 +118,8 @@ final class Call {
         boolean wasUnknownBefore = wasUnknown;
         wasUnknown = true;
         try {
-            List<Reply> replies = stream == null ? link.exchange(connection, batch, timeout())
-                    : stream.exchange(batch, timeout(), sleepsThrough);
+            List<Reply> replies = stream == null ? link.exchange(connection, batch, timeout(batch))
+                    : stream.exchange(batch, timeout(batch), sleepsThrough);
             wasUnknown = wasUnknownBefore;
             for (Reply reply : replies) {
                 if (reply.isError() && reply.hasCode(REPEATED)) {
