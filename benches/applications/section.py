@@ -1,6 +1,6 @@
 """The driver of the case `section` for Python. docs/internals/benchmarks.md has the protocol.
 
-section.py warlock|socket|valkey[-asyncio] HOST:PORT TASKS LOCKS
+section.py warlock|warlock-reads|socket|valkey[-asyncio] HOST:PORT TASKS LOCKS
 
 The first lock of a process is timed too, so each way imports only what it needs.
 """

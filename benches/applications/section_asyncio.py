@@ -14,13 +14,13 @@ Section = Callable[[], Awaitable[None]]
 Tasks = list[tuple[str, str]]
 
 
-async def on_warlock(address: str, tasks: Tasks) -> list[Section]:
+async def on_warlock(address: str, tasks: Tasks, announces: bool = False) -> list[Section]:
     from warlock_client.asyncio import Warlock
 
     warlock = Warlock(address, ttl=TTL_SECONDS)
 
     async def run(lock: str, key: str) -> None:
-        async with warlock.section(lock) as section:
+        async with warlock.section(lock, reads=[key] if announces else ()) as section:
             await section.set(key, int(await section.get(key) or 0) + 1)
 
     return [partial(run, *task) for task in tasks]
@@ -93,6 +93,14 @@ async def on_valkey(address: str, tasks: Tasks) -> list[Section]:
     return [await section(*task) for task in tasks]
 
 
+WAYS: dict[str, Callable[[str, Tasks], Awaitable[list[Section]]]] = {
+    "warlock": on_warlock,
+    "warlock-reads": partial(on_warlock, announces=True),
+    "socket": on_socket,
+    "valkey": on_valkey,
+}
+
+
 async def repeat(end: float, section: Section) -> int:
     count = 0
     while not count or time.monotonic() < end:
@@ -102,8 +110,7 @@ async def repeat(end: float, section: Section) -> int:
 
 
 async def main(way: str, address: str, tasks: Tasks) -> None:
-    ways = {"warlock": on_warlock, "socket": on_socket, "valkey": on_valkey}
-    sections = await ways[way](address, tasks)
+    sections = await WAYS[way](address, tasks)
     for line in sys.stdin:  # This blocks the loop only while no task runs.
         end = time.monotonic() + int(line) / 1000
         print(sum(await asyncio.gather(*(repeat(end, it) for it in sections))), flush=True)

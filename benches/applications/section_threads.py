@@ -16,13 +16,13 @@ Section = Callable[[], None]
 Way = Callable[[str, str], Section]
 
 
-def on_warlock(address: str) -> Way:
+def on_warlock(address: str, announces: bool = False) -> Way:
     from warlock_client import Warlock
 
     warlock = Warlock(address, ttl=TTL_SECONDS)
 
     def run(lock: str, key: str) -> None:
-        with warlock.section(lock) as section:
+        with warlock.section(lock, reads=[key] if announces else ()) as section:
             section.set(key, int(section.get(key) or 0) + 1)
 
     return lambda lock, key: partial(run, lock, key)
@@ -83,6 +83,14 @@ def on_valkey(address: str) -> Way:
     return section
 
 
+WAYS: dict[str, Callable[[str], Way]] = {
+    "warlock": on_warlock,
+    "warlock-reads": partial(on_warlock, announces=True),
+    "socket": on_socket,
+    "valkey": on_valkey,
+}
+
+
 def work(section: Section, ends: SimpleQueue[float], counts: SimpleQueue[int]) -> None:
     while True:
         end, count = ends.get(), 0
@@ -98,7 +106,7 @@ def fail(failure: threading.ExceptHookArgs) -> None:
 
 
 def serve(way: str, address: str, tasks: list[tuple[str, str]]) -> None:
-    section_of = {"warlock": on_warlock, "socket": on_socket, "valkey": on_valkey}[way](address)
+    section_of = WAYS[way](address)
     threading.excepthook = fail
     counts: SimpleQueue[int] = SimpleQueue()
     inputs: list[SimpleQueue[float]] = [SimpleQueue() for _ in tasks]

@@ -28,6 +28,7 @@ class Actor:
     def __init__(self, package: Any, name: str, **options: Any) -> None:
         self.terms = {it: options.pop(it) for it in ("max_hold", "permits")}
         self.shared = options.pop("shared")
+        self.reads = [name] if options.pop("reads", False) else []
         self.package, self.name = package, name
         self.options = {name: it for name, it in options.items() if it is not None}
         self.warlock = package.Warlock(**self.options)
@@ -43,7 +44,7 @@ class Actor:
     def open_section(self) -> Any:
         if self.shared:
             raise ValueError("a section has no shared lock")
-        return self.warlock.section(self.name, **self.terms)
+        return self.warlock.section(self.name, reads=self.reads, **self.terms)
 
     def second_client(self, path: str) -> Any:
         try:

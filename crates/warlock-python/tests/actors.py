@@ -9,6 +9,7 @@ An actor is a program whose last argument is a JSON object with these settings:
     discover     true, false, or null for the default of the library
     shared       true for a shared lock
     permits      the number of permits of a semaphore, or null
+    reads        true if sections announce a read of the counter; or else absent
 
 The actor uses one session where the library has a choice. It answers each line of its input with
 one line. An action and its arguments are separated by single spaces.

@@ -1,16 +1,21 @@
 """The block that commits its writes with the release."""
 
+import asyncio
 import math
+from contextlib import closing
 from decimal import Decimal
 from fractions import Fraction
 from http import HTTPStatus
-from typing import Any
+from typing import Any, cast
 
 import pytest
-from harness.cluster import Cluster
+from harness.cluster import STEADY, Cluster
+from harness.relay import Relay
+from harness.waiting import PATIENCE, eventually
 from redis import DataError
 
 from warlock_client import CommitFailed, LockLost, Warlock
+from warlock_client.asyncio import Warlock as AsyncWarlock
 
 
 def test_writes_wait_for_the_end_of_the_block(
@@ -87,6 +92,56 @@ def test_a_semaphore_does_not_write_what_it_has_read(
     add(2, f"{name}:other")
     pytest.raises(CommitFailed, add, 2, name)
     assert cluster.call("GET", name) == "2"
+
+
+def test_a_value_of_the_grant_is_read_only_while_it_is_right(
+    cluster: Cluster, warlock: Warlock, name: str
+) -> None:
+    with warlock.section(name, reads=[name]) as section:
+        with warlock.lock(name, reentrant=True) as inner:
+            inner.guarded.set(name, 1)
+        assert section.get(name) == b"1"
+    with pytest.raises(LockLost, match="force"), warlock.section(name, reads=[name]) as section:
+        cluster.call("LOCK.FORCE", name, "a test")
+        assert section.lost.wait(PATIENCE)
+        section.get(name)
+    for error, reads in (TypeError, name), (TypeError, [1]), (ValueError, [name] * 17):
+        block = warlock.section(name, reads=cast(Any, reads))
+        pytest.raises(error, block.__enter__).match("reads")
+
+
+def test_no_value_of_a_grant_is_used_beside_a_call_of_unknown_outcome(
+    cluster: Cluster, name: str
+) -> None:
+    """The call is given up before the first request for the lock, and during the second."""
+
+    async def give_up(lock: Any) -> None:
+        relay.withheld, relay.is_holding = b"INCR", False
+        call = asyncio.ensure_future(lock.guarded.pipeline().incr(f"{name}:other").execute())
+        await asyncio.to_thread(eventually, lambda: relay.is_holding)
+        call.cancel()
+        await asyncio.wait([call])
+
+    async def is_asked_for() -> bool:
+        relay.requests.clear()
+        async with client.section(name, reads=[name]) as section:
+            await section.get(name)
+        return b"\nGET\r\n" in relay.requests
+
+    async def main() -> None:
+        async with client, client.lock(f"{name}:other") as lock:
+            await give_up(lock)
+            assert await is_asked_for()
+            assert not await is_asked_for()
+            async with client.lock(name):
+                waiter = asyncio.create_task(is_asked_for())
+                await asyncio.to_thread(cluster.await_waiters, name, 1)
+                await give_up(lock)
+            assert await waiter
+
+    with closing(Relay(cluster.master())) as relay:
+        client = AsyncWarlock(f"127.0.0.1:{relay.port}", discover=False, **STEADY)
+        asyncio.run(main())
 
 
 def test_numbers_are_sent_in_plain_digits(cluster: Cluster, warlock: Warlock, name: str) -> None:

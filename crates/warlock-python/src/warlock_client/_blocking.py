@@ -7,7 +7,7 @@ import functools
 import inspect
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, cast
 
 from redis.commands.core import (
@@ -81,13 +81,14 @@ class Warlock(BaseWarlock):
         wait: float | None = None,
         permits: int | None = None,
         max_hold: float | None = None,
+        reads: Iterable[Text] = (),
     ) -> Iterator[Section]:
         """A block that holds a lock, and commits its writes together with the release.
 
-        If the block raises or a write fails, nothing is written. The arguments are those of
-        `lock`.
+        If the block raises or a write fails, nothing is written. `reads` names up to 16 keys whose
+        values come with the grant, for their first `get`. The other arguments are those of `lock`.
         """
-        terms = Terms(name, also, wait, max_hold, permits)
+        terms = Terms(name, also, wait, max_hold, permits, reads=reads)
         held = run(acquire(self._client, terms, HeldLock, caller()))
         try:
             section = Section(held)

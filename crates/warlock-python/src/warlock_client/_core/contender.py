@@ -40,6 +40,7 @@ class Contender:
         self.is_released = self._is_entered = False
         self._may_exist = False  # Whether the cluster may have the request.
         self._loss: str | None = None
+        self.values: dict[bytes, bytes | None] = {}  # What the grant has brought, until it is read.
         # `commit` has found a loss, which the end of the block reports too.
         self._owes_loss = False
 
@@ -175,7 +176,7 @@ class Contender:
         label = self.terms.candidate or session.cluster.name
         owner = f"{label}#{session.id}.{next(session.owners)}".encode()
         self.session, self.request = session, Request(self.terms.names[0], owner, self.client)
-        self._is_entered, self._may_exist = True, False
+        self._is_entered, self._may_exist, self._unknown = True, False, session.calls.unknown
         session.enter(self.request)
 
     async def _send(self, deadline: float, answer_by: float) -> None:
@@ -191,6 +192,8 @@ class Contender:
             if retry.unknown:
                 request.may_be_late = True
         if type(reply) is int or type(reply) is list:
+            if isinstance(reply, list) and len(reply) > 2:
+                request.values[reply[0]] = reply[2]
             request.replied = (reply[0], reply[1]) if isinstance(reply, list) else (reply, 0)
             if request.replied[0] <= request.end.token:
                 request.must_send = True  # The grant has ended already.
@@ -211,6 +214,9 @@ class Contender:
         if terms.max_hold <= LIMIT_SECONDS_MAX:
             words += b"HOLD", milliseconds(terms.max_hold)
         words += terms.mode
+        # A call with an unknown outcome could change a value after the grant.
+        if terms.reads and self.session.is_settled():
+            words += terms.reads
         if len(terms.names) > 1:
             words += b"ALSO", *terms.names[1:]
         return pack(words)
@@ -222,6 +228,9 @@ class Contender:
         if self.terms.max_hold <= LIMIT_SECONDS_MAX:
             self.hold_end = self.session.hold_end(grant, self.terms.max_hold)
         self.token = request.held = grant[0]
+        # A call that was given up during the wait is as dangerous as an earlier one.
+        if request.values and self._unknown == self.session.calls.unknown:
+            self.values = pairs(request.values.get(grant[0], []))
         self.fence = request.name, b"%d" % grant[0]
         return True
 

@@ -53,6 +53,7 @@ class BaseGuarded:
         contender.check()
         try:
             if not is_read:
+                contender.values.clear()
                 return await session.call(runtime, command, before)
             if session.calls.unknown:
                 await session.settle(runtime)

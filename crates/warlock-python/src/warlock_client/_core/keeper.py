@@ -178,7 +178,7 @@ class Keeper:
         session = self._session
         while connection.pushes:
             push = connection.pushes.popleft()
-            if len(push) != 9 or push[0] != b"session" or push[1] != session.id:
+            if len(push) < 9 or push[0] != b"session" or push[1] != session.id:
                 continue
             if push[2] == b"over" or push[6] in (b"session-expired", b"session-closed"):
                 session.end(CAUSES.get(push[6], ENDED))

@@ -57,6 +57,7 @@ class Request:
         self.replied: Grant = NO_GRANT
         self.pushed: Grant = NO_GRANT
         self.end = NO_END
+        self.values: dict[int, list[Any]] = {}  # Keys and values that came with a token.
         self.must_send = True  # Whether it may be missing from the queue.
         self.may_be_late = False  # Whether an attempt without a reply may still be executed.
         self.held = 0  # The token that the application has.
@@ -114,16 +115,18 @@ class Requests:
         for owner in grants:
             self._note_stray(owner)
 
-    def apply_event(self, event: bytes, owner: bytes, token: int, time: int, *cause: bytes) -> None:
+    def apply_event(self, event: bytes, owner: bytes, token: int, time: int, *rest: Any) -> None:
         if not (request := self.active.get(owner)):
             if event == b"granted":
                 self._note_stray(owner)
         elif event == b"granted":
+            if len(rest) > 3:
+                request.values[token] = rest[3]
             request.pushed = (token, time)
             request.changed.notify()
         elif event in (b"withdrawn", b"ended"):
             request.must_send = True
-            self._end(request, End(token if event == b"ended" else 0, *cause))
+            self._end(request, End(token if event == b"ended" else 0, *rest[:3]))
 
     def _end(self, request: Request, end: End) -> None:
         has_lost_grant = 0 < request.held <= request.end.token

@@ -11,6 +11,8 @@ from .codec import Call, Codec
 from .guard import BasePipeline, operations
 from .lock import Held
 
+ABSENT = object()
+
 
 class Collected:
     """Stands for the result of a write, which is known only after the block."""
@@ -73,6 +75,11 @@ class BaseSection(BasePipeline, Generic[Held]):
             call.arguments[:2] = b"EVAL_RO", source
         if self._contender.terms.has_other_writers:
             self._reads.append(call)
+        values, words = self._contender.values, call.arguments
+        if values and call.verb == b"get" and len(words) == 2:
+            self._contender.check()
+            if (reply := values.pop(words[1], ABSENT)) is not ABSENT:
+                return self._codec.result(call, reply)
         return await self._execute(call, is_read=True)
 
     async def _misses_write(self, read: Call) -> bool:

@@ -52,7 +52,7 @@ class Session:
 
     async def opened(self, runtime: Runtime, deadline: float) -> None:
         """Waits until the session is open or lost."""
-        if not await runtime.until(self.changed, self._is_settled, deadline):
+        if not await runtime.until(self.changed, self._is_open_or_lost, deadline):
             cause = self.lease.obstacle or f"{self.cluster.members.current}: no answer yet"
             raise Unavailable(f"no node serves: {cause}")
         if self.failure:
@@ -106,10 +106,13 @@ class Session:
         )
         return self.renewed[0] >= start
 
+    def is_settled(self) -> bool:
+        """Whether no call that was given up can take effect any more."""
+        return self.calls.unknown < self.renewed[2]
+
     async def settle(self, runtime: Runtime) -> None:
-        """After this, no call that was given up can take effect any more."""
-        if (serial := self.calls.unknown) and self.renewed[2] <= serial:
-            deadline = now() + self.cluster.timeout
+        if not self.is_settled():
+            serial, deadline = self.calls.unknown, now() + self.cluster.timeout
             await self.calls.await_lowest_above(runtime, serial, deadline)
             if not await self.catch_up(runtime, deadline):
                 cause = self.lease.loss() or self.lease.obstacle
@@ -132,5 +135,5 @@ class Session:
         command = (b"LOCK.RELEASE", name, b"%d" % token, b"SESSION", self.word)
         return (*command, b"OVERDUE") if is_overdue else command
 
-    def _is_settled(self) -> bool:
+    def _is_open_or_lost(self) -> bool:
         return self.is_open or self.lease.loss() is not None

@@ -1,11 +1,13 @@
 """The names, the mode and the limits of a lock."""
 
 import math
+from collections.abc import Iterable
 
 from . import arguments
 from .arguments import Text
 
 NAMES_MAX = 32
+READS_MAX = 16
 PERMITS_MAX = 2**31 - 1
 
 
@@ -17,6 +19,7 @@ class Terms:
     mode: tuple[bytes, ...] = ()
     has_other_writers = False  # Whether this is a semaphore whose holders may write at once.
     is_reentrant = False
+    reads: tuple[bytes, ...] = ()  # The words that ask for values with the grant.
     candidate: str | None = None
 
     def __init__(
@@ -28,6 +31,7 @@ class Terms:
         permits: int | None = None,
         shared: bool = False,
         reentrant: bool = False,
+        reads: Iterable[Text] = (),
     ) -> None:
         self.names = [arguments.lock_name(name)]
         if also:
@@ -46,6 +50,12 @@ class Terms:
             self.max_hold = arguments.seconds("max_hold", max_hold, 0.001)
         if reentrant is not False:
             self.is_reentrant = arguments.flag("reentrant", reentrant)
+        if isinstance(reads, Text):
+            raise TypeError("reads must be a list of keys, not one key")
+        for key in reads:
+            self.reads += b"READ", arguments.text("each key of reads", key)
+            if len(self.reads) > 2 * READS_MAX:
+                raise ValueError(f"reads has at most {READS_MAX} keys: the others need no mention")
 
     def is_same_lock(self, other: "Terms") -> bool:
         is_alike = (self.mode, self.candidate) == (other.mode, other.candidate)
