@@ -291,7 +291,7 @@ async function openBehindRelay(name) {
   const page = await visit(stage.browser, 'about:blank');
   await page.context().route('**/v1/nodes', async (route) => {
     if (relay.isCut) return route.abort();
-    return route.fulfill({ json: { gateways: [], prefix: `app:${name}:` } });
+    return route.fulfill({ json: { gateways: [], prefix: `app:${name}:`, feature_version: 7 } });
   });
   await page.goto(relay.url.replace('127.0.0.1', `${name}.localhost`));
   const shows = (text) =>

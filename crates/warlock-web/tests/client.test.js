@@ -326,7 +326,7 @@ test('only a client of a gateway loads the code for browsers', async () => {
 
 test('a release gives its reason to the history', async () => {
   const lock = await (await client()).lock('reasoned');
-  await lock.release({ reason: `the input is missing: ${'ü'.repeat(2000)}` });
+  await lock.release({ reason: `the input is missing: ${'\u{fc}'.repeat(2000)}` });
   await (await (await client()).lock('reasoned')).release({ reason: '' });
   await lock.release();
   await eventually(async () => assert.match(await cluster.ask('LOCK.HISTORY reasoned'), /input/));

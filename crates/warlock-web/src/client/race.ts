@@ -29,7 +29,7 @@ export interface Runner<T> extends Receiver<T> {
   begin(attempt: Attempt<T>): void;
 }
 
-/** One attempt of a race. As a signal, an attempt aborts when it has failed or the race has ended. */
+/** One attempt of a race. As a signal, an attempt aborts at its failure or the race's end. */
 export class Attempt<T> extends Ending implements Receiver<T> {
   constructor(
     private readonly race: Race<T>,
