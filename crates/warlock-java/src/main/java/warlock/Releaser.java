@@ -126,9 +126,8 @@ final class Releaser {
         return true;
     }
 
-    private Map<Contender, Reply> sendForEach(
-            List<Contender> contenders, Connection stream, Function<Contender, List<String>> command)
-            throws InterruptedException {
+    private Map<Contender, Reply> sendForEach(List<Contender> contenders, Connection stream,
+            Function<Contender, List<String>> command) throws InterruptedException {
         Map<Contender, Reply> replies = new HashMap<>();
         if (!contenders.isEmpty()) {
             List<List<String>> commands = contenders.stream().map(command).toList();
