@@ -114,9 +114,9 @@ func (a *acquisition) request(ctx context.Context) error {
 	if err != nil || hasEnded {
 		return err
 	} else if list(reply) != nil {
-		lock.noteGrantLocked(integer(element(reply, 0)), integer(element(reply, 1)))
+		lock.noteGrantLocked(integer(element(reply, 0)), integer(element(reply, 1)), element(reply, 2))
 	} else {
-		lock.noteGrantLocked(integer(reply), 0)
+		lock.noteGrantLocked(integer(reply), 0, nil)
 	}
 	return errorOf(reply)
 }
@@ -136,6 +136,7 @@ func (a *acquisition) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	settled := s.settledBelow()
 	signal, cancel := context.WithCancel(context.Background())
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -143,6 +144,7 @@ func (a *acquisition) register(ctx context.Context) error {
 	a.lock = &Lock{
 		session: s, options: a.options, owner: a.options.label + "#" + s.id + "." + decimal(s.owners),
 		ctx: signal, changed: make(chan struct{}, 1), cancels: []context.CancelFunc{cancel},
+		settled: settled,
 	}
 	s.requests[a.lock.owner] = a.lock
 	s.contenders[a.lock.name()]++
@@ -166,6 +168,11 @@ func (a *acquisition) command(ctx context.Context) command {
 	}
 	if o.maxHold != forever {
 		result = append(result, "HOLD", milliseconds(o.maxHold))
+	}
+	if len(o.reads) > 0 && a.lock.session.serials.areKnownFrom(a.lock.settled) {
+		for _, key := range o.reads {
+			result = append(result, "READ", key)
+		}
 	}
 	if len(o.names) > 1 {
 		result = append(append(result, "ALSO"), o.names[1:]...)

@@ -81,6 +81,13 @@ func (s *serials) confirm(lowest int64) {
 	}
 }
 
+// areKnownFrom tells whether no call from this serial on was given up with an unknown outcome.
+func (s *serials) areKnownFrom(serial int64) bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return s.unknown < serial
+}
+
 // areSettled tells whether no call can take effect any more.
 func (s *serials) areSettled() bool {
 	s.mutex.Lock()
@@ -140,6 +147,17 @@ func (s *Session) call(
 		return nil, err
 	}
 	return reply, nil
+}
+
+// settledBelow returns a serial below which no call can take effect any more, or 0 if a call of an
+// earlier session can.
+func (s *Session) settledBelow() int64 {
+	if s.predecessor != nil && !pause(s.ctx, 0, s.predecessor) {
+		return 0
+	}
+	s.serials.mutex.Lock()
+	defer s.serials.mutex.Unlock()
+	return s.serials.confirmed
 }
 
 // settle makes sure that no call that was given up can take effect any more.

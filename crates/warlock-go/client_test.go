@@ -284,6 +284,35 @@ func TestASectionLosesNoUpdate(t *testing.T) {
 	equal(t, query(client, "EXISTS", name, name+"other"), int64(2))
 }
 
+func TestAValueOfTheGrantServesOneReadUnlessItMayHaveChanged(t *testing.T) {
+	client, name := start(t)
+	get := func(lock *Lock) string { return must(lock.Do(background, "get", name)).String() }
+	for _, step := range []struct {
+		before func(*Lock)
+		first  string
+	}{
+		{func(*Lock) {}, "granted"},
+		{func(lock *Lock) { must(lock.Do(background, "INCR", name+"other")) }, "later"},
+		{func(lock *Lock) {
+			serial, _, _ := lock.session.serials.begin()
+			lock.session.serials.finish(serial, true)
+		}, "later"},
+		{func(*Lock) {}, "granted"},
+	} {
+		query(client, "SET", name, "granted")
+		lock := must(client.Lock(background, name, Reads(name), Also(name+"also")))
+		query(client, "SET", name, "later") // This write ignores the lock, and shows each round trip.
+		step.before(lock)
+		equal(t, get(lock)+" "+get(lock), step.first+" later")
+		expect(t, lock.Release(), nil)
+	}
+	forced := must(client.Lock(background, name, Reads(name)))
+	query(client, "LOCK.FORCE", name, "a test")
+	<-forced.Context().Done()
+	expect(t, second(forced.Do(background, "GET", name)), ErrLost)
+	expect(t, second(client.Lock(background, name, Reads(make([]string, 17)...))), ErrInvalid)
+}
+
 func TestRepliesKeepTheFormOfRESP2(t *testing.T) {
 	client, name := start(t)
 	lock := must(client.Lock(background, name))

@@ -3,6 +3,7 @@ package warlock
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 )
 
@@ -21,13 +22,15 @@ type Lock struct {
 	ctx     context.Context
 	changed chan struct{} // Wakes the waiter.
 	route   *connection   // The stream if the request went there, so a cancellation follows it.
+	settled int64         // The result of settledBelow before the request.
 
 	// The session's mutex guards the rest. Replies and the stream tell of grants in any order, but
 	// tokens only grow.
-	token          int64 // The grant that the application has, or 0 while it waits.
-	granted, ended int64 // The highest tokens that were granted, and that have ended.
-	grantTime      int64 // The log time of the grant.
-	endCause       loss  // Why the highest token has ended.
+	token          int64          // The grant that the application has, or 0 while it waits.
+	granted, ended int64          // The highest tokens that were granted, and that have ended.
+	grantTime      int64          // The log time of the grant.
+	values         map[string]any // What has come with the grant, and was not read yet.
+	endCause       loss           // Why the highest token has ended.
 	taken          instant
 	mustRepeat     bool // Whether the request may be missing from the queue.
 	isDoubtful     bool // Whether an attempt of the request had no reply.
@@ -127,7 +130,10 @@ func (l *Lock) do(ctx context.Context, command command) (Reply, error) {
 	if err != nil {
 		return Reply{}, err
 	}
-	var reply any
+	reply, isKnown := l.takeValue(command)
+	if isKnown && ctx.Err() == nil {
+		return Reply{reply}, nil
+	}
 	guarded := command.inside("LOCK.GUARD", l.name(), decimal(l.token))
 	if !s.client.isRead(command) {
 		reply, err = s.execute(ctx, guarded)
@@ -151,6 +157,21 @@ func (l *Lock) do(ctx context.Context, command command) (Reply, error) {
 		}
 	}
 	return Reply{}, err
+}
+
+// takeValue answers the first GET of a key whose value has come with the grant. A write through the
+// lock, or any call with an unknown outcome, may have changed the values.
+func (l *Lock) takeValue(command command) (value any, isKnown bool) {
+	s := l.session
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if l.values == nil || !s.client.isRead(command) || !s.serials.areKnownFrom(l.settled) {
+		l.values = nil
+	} else if len(command) == 2 && strings.EqualFold(command[0], "GET") {
+		value, isKnown = l.values[command[1]]
+		delete(l.values, command[1])
+	}
+	return value, isKnown
 }
 
 // release frees the lock, and returns its loss. The holder of a lock that lasts is told why.
@@ -280,9 +301,9 @@ func (l *Lock) checkHoldLocked() {
 	}
 }
 
-func (l *Lock) noteGrantLocked(token, logTime int64) {
+func (l *Lock) noteGrantLocked(token, logTime int64, values any) {
 	if token > l.granted && l.token == 0 {
-		l.granted, l.grantTime = token, logTime
+		l.granted, l.grantTime, l.values = token, logTime, mapOf(values)
 		notify(l.changed)
 	}
 }

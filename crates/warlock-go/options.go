@@ -8,12 +8,13 @@ import (
 const (
 	namesMax     = 32
 	nameBytesMax = 1024
+	readsMax     = 16
 	// limitMax is the longest wait or hold that is sent. Anything longer counts as no limit.
 	limitMax = 365 * 24 * time.Hour
 )
 
 type lockOptions struct {
-	names         []string
+	names, reads  []string
 	label         string
 	isShared      bool
 	permits       *int
@@ -40,6 +41,12 @@ func Also(names ...string) LockOption {
 	}
 }
 
+// Reads has the values of string keys come with the grant. The first GET of each then needs no
+// round trip.
+func Reads(keys ...string) LockOption {
+	return func(o *lockOptions) { o.reads = append(o.reads, keys...) }
+}
+
 // Wait limits the wait for the lock, including connecting and outages, but not the work under it.
 // With 0, there is one try. A shorter wait than a second still has a second to reach a node.
 func Wait(limit time.Duration) LockOption {
@@ -63,6 +70,8 @@ func (o lockOptions) check() error {
 	switch {
 	case len(o.names) > namesMax:
 		return invalid("a lock has at most %d names, not %d", namesMax, len(o.names))
+	case len(o.reads) > readsMax:
+		return invalid("a lock reads at most %d keys with its grant, not %d", readsMax, len(o.reads))
 	case o.permits != nil && o.isShared:
 		return invalid("a lock is either shared or has permits: give only one of them")
 	case o.permits != nil && (*o.permits < 1 || *o.permits > math.MaxInt32):

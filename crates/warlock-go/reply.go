@@ -134,6 +134,16 @@ func integer(reply any) int64 {
 	return value
 }
 
+func mapOf(reply any) (fields map[string]any) {
+	for pairs := list(reply); len(pairs) >= 2; pairs = pairs[2:] {
+		if fields == nil {
+			fields = map[string]any{}
+		}
+		fields[text(pairs[0])] = pairs[1]
+	}
+	return fields
+}
+
 func field(reply any, name string) any {
 	for pairs := list(reply); len(pairs) >= 2; pairs = pairs[2:] {
 		if text(pairs[0]) == name {

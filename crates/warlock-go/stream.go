@@ -169,7 +169,7 @@ func (s *Session) handleSnapshot(snapshot any) {
 	for _, request := range list(field(snapshot, "requests")) {
 		owner, token := text(element(request, 0)), integer(element(request, 1))
 		if listed[owner] = token; token != 0 {
-			s.handleGrantLocked(owner, token, integer(element(request, 2)))
+			s.handleGrantLocked(owner, token, integer(element(request, 2)), nil)
 		}
 	}
 	for owner, lock := range s.requests {
@@ -197,7 +197,7 @@ func (s *Session) handlePush(message push) {
 	case event == "over":
 		s.endLocked(lossOf(cause, by, reason))
 	case event == "granted":
-		s.handleGrantLocked(owner, token, integer(message[5]))
+		s.handleGrantLocked(owner, token, integer(message[5]), element([]any(message), 9))
 	case event == "ended" && lock != nil:
 		lock.noteEndLocked(token, lossOf(cause, by, reason))
 		lock.noteAbsenceLocked()
@@ -206,10 +206,10 @@ func (s *Session) handlePush(message push) {
 	}
 }
 
-func (s *Session) handleGrantLocked(owner string, token, logTime int64) {
+func (s *Session) handleGrantLocked(owner string, token, logTime int64, values any) {
 	lock := s.requests[owner]
 	if lock != nil && !lock.isAbandoned && (lock.token == 0 || token <= lock.token) {
-		lock.noteGrantLocked(token, logTime)
+		lock.noteGrantLocked(token, logTime, values)
 	} else if name, ok := s.doubtful[owner]; ok {
 		go s.giveBack(command{"LOCK.RELEASE", name, decimal(token), "SESSION", s.id})
 	}

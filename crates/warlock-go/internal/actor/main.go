@@ -21,7 +21,7 @@ import (
 type actor struct {
 	Addresses, Credentials, Name string
 	Discover                     *bool
-	Shared                       bool
+	Shared, Reads                bool
 	Permits                      *int
 	TTL, Timeout                 float64
 	MaxHold                      float64 `json:"max_hold"`
@@ -208,6 +208,9 @@ func main() {
 	}
 	if a.Shared {
 		a.options = append(a.options, warlock.Shared())
+	}
+	if a.Reads {
+		a.options = append(a.options, warlock.Reads(a.Name))
 	}
 	if a.Permits != nil {
 		a.options = append(a.options, warlock.Permits(*a.Permits))

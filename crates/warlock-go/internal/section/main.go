@@ -1,7 +1,7 @@
 // Command section is the driver of the benchmark's case "section" for Go.
 // docs/internals/benchmarks.md has the protocol.
 //
-//	section warlock|socket HOST:PORT TASKS LOCKS
+//	section warlock|warlock-reads|socket HOST:PORT TASKS LOCKS
 package main
 
 import (
@@ -20,9 +20,13 @@ import (
 type way func(lock, counter string) func()
 
 func main() {
-	ways := map[string]func(address string) way{"warlock": throughLibrary, "socket": throughSockets}
+	ways := map[string]func(address string) way{
+		"warlock":       func(address string) way { return throughLibrary(address, false) },
+		"warlock-reads": func(address string) way { return throughLibrary(address, true) },
+		"socket":        throughSockets,
+	}
 	if len(os.Args) != 5 || ways[os.Args[1]] == nil {
-		log.Fatal("usage: section warlock|socket HOST:PORT TASKS LOCKS")
+		log.Fatal("usage: section warlock|warlock-reads|socket HOST:PORT TASKS LOCKS")
 	}
 	newTask, locks := ways[os.Args[1]](os.Args[2]), must(strconv.Atoi(os.Args[4]))
 	tasks := make([]func(), must(strconv.Atoi(os.Args[3])))
@@ -51,7 +55,7 @@ func repeat(section func(), end time.Time) (count int) {
 	return count
 }
 
-func throughLibrary(address string) way {
+func throughLibrary(address string, reads bool) way {
 	ctx := context.Background()
 	client := must(warlock.Connect(ctx, []string{address}, warlock.WithTTL(30*time.Second)))
 	return func(lock, counter string) func() {
@@ -59,7 +63,11 @@ func throughLibrary(address string) way {
 			value := must(must(section.Read(ctx, "GET", counter)).Int())
 			return section.Write("SET", counter, value+1)
 		}
-		return func() { must(0, client.WithSection(ctx, lock, increment)) }
+		var options []warlock.LockOption
+		if reads {
+			options = append(options, warlock.Reads(counter))
+		}
+		return func() { must(0, client.WithSection(ctx, lock, increment, options...)) }
 	}
 }
 

@@ -48,6 +48,9 @@ final class Actor {
         if (Boolean.parseBoolean(settings.get("shared"))) {
             request = request.shared();
         }
+        if (Boolean.parseBoolean(settings.get("reads"))) {
+            request = request.reads(name);
+        }
     }
 
     public static void main(String[] arguments) throws IOException, InterruptedException {

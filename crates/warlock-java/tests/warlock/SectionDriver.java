@@ -14,7 +14,7 @@ import java.util.concurrent.Future;
 
 /**
  * The driver of the benchmark's case "section". docs/internals/benchmarks.md has the protocol. The
- * arguments are warlock|socket HOST:PORT TASKS LOCKS.
+ * arguments are warlock|warlock-reads|socket HOST:PORT TASKS LOCKS.
  */
 final class SectionDriver {
     private static final Duration WAIT = Duration.ofMinutes(1);
@@ -32,9 +32,10 @@ final class SectionDriver {
 
     public static void main(String[] arguments) throws Exception {
         Way way = switch (arguments[0]) {
-            case "warlock" -> throughLibrary(arguments[1]);
+            case "warlock" -> throughLibrary(arguments[1], false);
+            case "warlock-reads" -> throughLibrary(arguments[1], true);
             case "socket" -> throughSockets(arguments[1]);
-            default -> throw new IllegalArgumentException("the way is warlock or socket");
+            default -> throw new IllegalArgumentException("no such way: " + arguments[0]);
         };
         List<Task> tasks = new ArrayList<>();
         while (tasks.size() < Integer.parseInt(arguments[2])) {
@@ -75,12 +76,15 @@ final class SectionDriver {
         return sections;
     }
 
-    private static Way throughLibrary(String address) throws InterruptedException {
+    private static Way throughLibrary(String address, boolean reads) throws InterruptedException {
         Warlock client = Warlock.builder(address).ttl(Duration.ofSeconds(30)).connect();
-        return (lock, counter) -> () -> client.lock(lock).section(WAIT, section -> {
-            section.write("SET", counter, section.read("GET", counter).toLong() + 1);
-            return null;
-        });
+        return (lock, counter) -> () -> {
+            LockRequest request = reads ? client.lock(lock).reads(counter) : client.lock(lock);
+            request.section(WAIT, section -> {
+                section.write("SET", counter, section.read("GET", counter).toLong() + 1);
+                return null;
+            });
+        };
     }
 
     private static Way throughSockets(String address) throws IOException {

@@ -51,6 +51,7 @@ final class Tests {
                 Tests::readersAndPermitsAdmitSeveralHolders,
                 Tests::theStageTellsALossFromARelease,
                 Tests::aSectionTellsWhatItHasWritten,
+                Tests::aValueOfTheGrantServesOneReadUnlessItMayHaveChanged,
                 Tests::repliesKeepTheirFormsOfResp2,
                 Tests::numbersArePlainDigits,
                 Tests::interruptsMixUpNoRepliesOnTheSharedConnection,
@@ -252,6 +253,32 @@ final class Tests {
         equal(aborted.code(), "WRONGTYPE");
         equal(aborted.failedWrite(), OptionalInt.of(2));
         equal(send("GET", name).isNil(), true);
+    }
+
+    private void aValueOfTheGrantServesOneReadUnlessItMayHaveChanged() throws Exception {
+        LockRequest request = client.lock(name).reads(name).also(name + "also");
+        Work<Lock, ?, Exception> giveUpACall = lock -> fails(InterruptedException.class,
+                () -> client.serials.call(lock.session, (serial, lowest) -> {
+                    Thread.currentThread().interrupt();
+                    return List.of("PING");
+                }));
+        Work<Lock, ?, Exception> write = lock -> lock.execute("INCR", name + "other");
+        Work<Lock, ?, Exception> nothing = lock -> null;
+        for (var before : List.of(nothing, write, giveUpACall, nothing)) {
+            send("SET", name, "granted");
+            try (Lock lock = request.await()) {
+                // This write ignores the lock, and shows each round trip.
+                send("SET", name, "later");
+                before.apply(lock);
+                equal(lock.execute("get", name).text(), before == nothing ? "granted" : "later");
+                equal(lock.execute("GET", name).text(), "later");
+            }
+        }
+        Lock forced = request.await();
+        send("LOCK.FORCE", name, "a test");
+        forced.lost().toCompletableFuture().get();
+        fails(LockLostException.class, () -> forced.execute("GET", name));
+        fails(IllegalArgumentException.class, () -> request.reads("a ".repeat(16).split(" ")));
     }
 
     private void repliesKeepTheirFormsOfResp2() throws Exception {

@@ -80,7 +80,7 @@ final class Acquisition {
         }
         contender.mayBeQueued = !reply.checked().isNil();
         long token = (reply.list().isEmpty() ? reply : reply.at(0)).integer();
-        contender.onGrant(token, reply.at(1).integer());
+        contender.onGrant(token, reply.at(1).integer(), reply.at(2));
         // The stream may have told of the end of this grant before the reply arrived.
         if (token != 0 && contender.grant() == 0) {
             contender.mustRepeat = true;
@@ -97,6 +97,12 @@ final class Acquisition {
         }
         if (request.maxHold < Deadline.UNLIMITED) {
             command.addAll(Arguments.join("HOLD", request.maxHold));
+        }
+        if (client.serials.areKnownSince(contender.mark)) {
+            for (String key : request.reads) {
+                command.add("READ");
+                command.add(key);
+            }
         }
         if (request.names.size() > 1) {
             command.addAll(Arguments.join("ALSO", request.names.subList(1, request.names.size())));

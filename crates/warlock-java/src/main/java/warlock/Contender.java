@@ -1,5 +1,8 @@
 package warlock;
 
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
 
 /**
@@ -21,6 +24,8 @@ final class Contender {
     final Signal signal = new Signal();
     /** Whether the session already had a holder or a waiter of the lock. */
     final boolean hasRival;
+    /** The mark of the client's calls before the request. */
+    final long mark;
 
     /** Whether the cluster may have the request in its queue. */
     volatile boolean mayBeQueued;
@@ -41,6 +46,8 @@ final class Contender {
     /** The log time of the grant, and the own time at which the application got it. */
     private long grantTime;
     private long takeTime;
+    /** The values that have come with the grant, and were not read yet. */
+    private final Map<String, Reply> values = new HashMap<>();
     private String endReason = UNKNOWN_END;
     private boolean isRevoked;
 
@@ -49,6 +56,7 @@ final class Contender {
         this.request = request;
         this.owner = owner;
         this.hasRival = hasRival;
+        mark = session.client.serials.mark();
     }
 
     String name() {
@@ -116,11 +124,29 @@ final class Contender {
         }
     }
 
-    void onGrant(long newToken, long time) {
+    /**
+     * Answers the first GET of a key whose value has come with the grant, or else returns null. A
+     * write through the lock, or any call with an unknown outcome, may have changed the values.
+     */
+    Reply takeValue(List<String> command, boolean isRead) {
+        synchronized (session.mutex) {
+            if (!isRead || !session.client.serials.areKnownSince(mark)) {
+                values.clear();
+            }
+            boolean isGet = command.size() == 2 && command.get(0).equalsIgnoreCase("GET");
+            return isGet ? values.remove(command.get(1)) : null;
+        }
+    }
+
+    void onGrant(long newToken, long time, Reply pairs) {
         synchronized (session.mutex) {
             if (newToken > granted) {
                 granted = newToken;
                 grantTime = time;
+                values.clear();
+                for (int index = 0; token == 0 && index < pairs.list().size(); index += 2) {
+                    values.put(pairs.at(index).raw(), pairs.at(index + 1));
+                }
                 endThrough(newToken - 1);
                 wake();
             }

@@ -74,7 +74,7 @@ final class Contenders {
         synchronized (session.mutex) {
             for (Reply it : snapshot.field("requests").list()) {
                 listed.put(it.at(0).raw(), it);
-                onGrant(it.at(0).raw(), it.at(1).integer(), it.at(2).integer());
+                onGrant(it.at(0).raw(), it.at(1).integer(), it.at(2).integer(), Reply.NIL);
             }
             for (Contender contender : List.copyOf(byOwner.values())) {
                 Reply request = listed.getOrDefault(contender.owner, Reply.NIL);
@@ -89,7 +89,7 @@ final class Contenders {
         }
     }
 
-    /** Applies a push: "session", id, event, owner, token, time, cause, user and reason. */
+    /** Applies a push: "session", id, event, owner, token, time, cause, user, reason, values. */
     void onEvent(Reply push) {
         if (!push.at(0).raw().equals("session") || push.at(1).integer() != session.id) {
             return;
@@ -102,7 +102,7 @@ final class Contenders {
             if (event.equals("over")) {
                 session.end(describeEnd(push));
             } else if (event.equals("granted")) {
-                onGrant(owner, token, push.at(5).integer());
+                onGrant(owner, token, push.at(5).integer(), push.at(9));
             } else if (contender != null && event.equals("withdrawn")) {
                 contender.onWithdrawal();
             } else if (contender != null && event.equals("ended")) {
@@ -147,13 +147,13 @@ final class Contenders {
         return true;
     }
 
-    private void onGrant(String owner, long token, long time) {
+    private void onGrant(String owner, long token, long time, Reply values) {
         if (uncertain.containsKey(owner)) {
             enter(uncertain.remove(owner));
         }
         Contender contender = byOwner.get(owner);
         if (contender != null) {
-            contender.onGrant(token, time);
+            contender.onGrant(token, time, values);
             if (contender.isAbandoned) {
                 releaser.wake();
             }

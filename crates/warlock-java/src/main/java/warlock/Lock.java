@@ -75,10 +75,14 @@ public final class Lock implements AutoCloseable {
     Reply execute(List<String> command) throws InterruptedException {
         check();
         Warlock client = session.client;
+        boolean isRead = client.isRead(command);
+        Reply reply = contender.takeValue(command, isRead);
+        if (reply != null) {
+            return reply;
+        }
         List<String> guarded = Arguments.join("LOCK.GUARD", contender.name(), token(), command);
-        Reply reply;
         try {
-            if (client.isRead(command)) {
+            if (isRead) {
                 Deadline deadline = client.cluster.deadline();
                 client.serials.settle(deadline);
                 reply = client.cluster.call(deadline).send(guarded);

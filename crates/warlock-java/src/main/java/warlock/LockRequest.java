@@ -2,6 +2,7 @@ package warlock;
 
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
@@ -16,20 +17,24 @@ import java.util.stream.Stream;
  */
 public final class LockRequest {
     private static final int NAMES_MAX = 32;
+    private static final int READS_MAX = 16;
 
     final List<String> names;
     final List<String> mode;
     final String label;
     final long maxHold;
+    final List<String> reads;
 
     private final Warlock client;
 
-    LockRequest(Warlock client, List<String> names, List<String> mode, String label, long maxHold) {
+    LockRequest(Warlock client, List<String> names, List<String> mode, String label, long maxHold,
+            List<String> reads) {
         this.client = client;
         this.names = names;
         this.mode = mode;
         this.label = label;
         this.maxHold = maxHold;
+        this.reads = reads;
     }
 
     /** Takes further names under the same token: all of them, or none. */
@@ -37,7 +42,7 @@ public final class LockRequest {
         Set<String> all = new LinkedHashSet<>(names);
         Stream.of(others).map(Arguments::lockName).forEach(all::add);
         require(all.size() <= NAMES_MAX, "a lock has at most 32 names, not " + all.size());
-        return new LockRequest(client, List.copyOf(all), mode, label, maxHold);
+        return new LockRequest(client, List.copyOf(all), mode, label, maxHold, reads);
     }
 
     /** Takes a read lock, which excludes only other kinds of holders. */
@@ -54,12 +59,23 @@ public final class LockRequest {
     /** Makes the lock count as lost after so long. A tenth of the TTL later, it is freed. */
     public LockRequest maxHold(Duration limit) {
         require(Deadline.milliseconds(limit) > 0, "the longest hold must be above 0");
-        return new LockRequest(client, names, mode, label, Deadline.milliseconds(limit));
+        return new LockRequest(client, names, mode, label, Deadline.milliseconds(limit), reads);
     }
 
     /** Campaigns in the election of the lock's name. Observers see this text while it is held. */
     public LockRequest candidate(String name) {
-        return new LockRequest(client, names, mode, Arguments.label("a candidate", name), maxHold);
+        String candidate = Arguments.label("a candidate", name);
+        return new LockRequest(client, names, mode, candidate, maxHold, reads);
+    }
+
+    /** Has the values of string keys come with the grant. Their first GET needs no round trip. */
+    public LockRequest reads(String... keys) {
+        List<String> all = new ArrayList<>(reads);
+        for (String key : keys) {
+            all.add(Arguments.encode(key));
+        }
+        require(all.size() <= READS_MAX, "a lock reads at most 16 keys with its grant");
+        return new LockRequest(client, names, mode, label, maxHold, all);
     }
 
     /** Waits in the queue without a limit, also through outages. */
@@ -134,7 +150,7 @@ public final class LockRequest {
 
     private LockRequest inMode(String... arguments) {
         require(mode.isEmpty(), "a lock is either shared or has permits: give only one of them");
-        return new LockRequest(client, names, List.of(arguments), label, maxHold);
+        return new LockRequest(client, names, List.of(arguments), label, maxHold, reads);
     }
 
     private LockBusyException busy() throws InterruptedException {

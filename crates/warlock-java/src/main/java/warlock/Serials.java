@@ -25,6 +25,9 @@ final class Serials {
     /** For each session, the highest serial that was given up and may still be executed. */
     private final Map<Long, Long> unknown = new HashMap<>();
     private long next = 1;
+    /** The number of calls that were ever given up with an unknown outcome, and of settled ones. */
+    private volatile long doubts;
+    private volatile long settledDoubts;
 
     Serials(Cluster cluster) {
         this.cluster = cluster;
@@ -77,8 +80,18 @@ final class Serials {
             }
             synchronized (this) {
                 unknown.remove(it.getKey(), it.getValue());
+                settledDoubts = unknown.isEmpty() ? doubts : settledDoubts;
             }
         }
+    }
+
+    long mark() {
+        return settledDoubts;
+    }
+
+    /** Whether no call has had an unknown outcome at any time since the {@link #mark}. */
+    boolean areKnownSince(long mark) {
+        return doubts == mark;
     }
 
     private synchronized Long begin(Deadline deadline) throws InterruptedException {
@@ -94,6 +107,7 @@ final class Serials {
         running.remove(serial);
         notifyAll();
         if (isUnknown) {
+            doubts++;
             unknown.merge(session, serial, Math::max);
         }
     }

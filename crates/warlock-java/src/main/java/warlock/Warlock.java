@@ -50,7 +50,8 @@ public final class Warlock implements AutoCloseable {
     /** Describes an exclusive lock. Nothing is sent yet. */
     public LockRequest lock(String name) {
         List<String> names = List.of(Arguments.lockName(name));
-        return new LockRequest(this, names, List.of(), cluster.clientName, Deadline.UNLIMITED);
+        return new LockRequest(
+                this, names, List.of(), cluster.clientName, Deadline.UNLIMITED, List.of());
     }
 
     /**
