@@ -233,7 +233,9 @@ export class Session {
         if (this.#current?.stream !== stream) this.#current?.stream.close();
         this.#current = closed.has(stream) ? undefined : { endpoint, stream, omitsOwn };
       } catch (error) {
-        if (!over.aborted && error instanceof WarlockError) this.failure = error;
+        // A gateway throttles logins after it has refused some, and the refusal says more.
+        const isThrottled = hasCode(error, 'too-many-logins') && this.failure?.status === 401;
+        if (!over.aborted && !isThrottled && error instanceof WarlockError) this.failure = error;
         this.#drop(stream);
         throw error;
       } finally {
