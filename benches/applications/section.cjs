@@ -1,6 +1,6 @@
 // The driver of the case `section` for Node. docs/internals/benchmarks.md has the protocol.
 //
-//   section.cjs warlock|socket|valkey HOST:PORT TASKS LOCKS
+//   section.cjs warlock|warlock-reads|socket|valkey HOST:PORT TASKS LOCKS
 //
 // Each way loads its own modules, because the first lock of a process is timed too.
 const { createInterface } = require('node:readline');
@@ -22,15 +22,19 @@ return redis.call('del', KEYS[1])`;
 
 /**
  * @param {string} address
+ * @param {boolean} reads Whether the counter comes with the grant.
  * @returns {Promise<Task>}
  */
-async function onWarlock(address) {
+async function onWarlock(address, reads) {
   const { connect } = await import('../../crates/warlock-web/dist/node/index.js');
   const warlock = await connect(`redis://${address}`);
-  return async (name, key) => () =>
-    warlock.section(name, async (section) => {
+  return async (name, key) => {
+    const options = reads ? { reads: [key] } : undefined;
+    const work = async (section) => {
       section.write('SET', key, Number(await section.read('GET', key)) + 1);
-    });
+    };
+    return () => warlock.section(name, work, options);
+  };
 }
 
 /**
@@ -112,7 +116,12 @@ async function onValkey(address) {
 }
 
 /** @type {Record<string, (address: string, waits: boolean) => Promise<Task>>} */
-const WAYS = { warlock: onWarlock, socket: onSocket, valkey: onValkey };
+const WAYS = {
+  warlock: (address) => onWarlock(address, false),
+  'warlock-reads': (address) => onWarlock(address, true),
+  socket: onSocket,
+  valkey: onValkey,
+};
 
 /** @param {unknown} error */
 function fail(error) {

@@ -4,7 +4,7 @@ export { connect, Warlock, type Options, type SetOptions } from './client/warloc
 export { WarlockError, type Outcome } from './client/error.js';
 export type { CampaignOptions, Election, Leader } from './client/election.js';
 export type { Change, Feed, FeedOptions } from './client/feed.js';
-export type { Lock, LockOptions, ReleaseOptions } from './client/lock.js';
+export type { Lock, LockOptions, ReleaseOptions, SectionOptions } from './client/lock.js';
 export type { Session, SessionOptions } from './client/session.js';
 export type { Reply, Word } from './client/values.js';
 export type { Objects, SharedCounter, SharedSet, Unconfirmed } from './objects/index.js';

@@ -18,6 +18,8 @@ const options = {
   permits: settings.permits ?? undefined,
 };
 
+const ofSection = settings.reads ? { ...options, reads: [name] } : options;
+
 /** @param {string} credentials */
 function open(credentials) {
   const [discover, timeout] = [settings.discover ?? undefined, 1000 * settings.timeout];
@@ -61,7 +63,7 @@ const actions = {
       section.write('INCR', name);
       return count;
     };
-    return warlock.section(name, work, options);
+    return warlock.section(name, work, ofSection);
   },
   section(steps) {
     const work = async (/** @type {Section} */ section) => {
@@ -69,7 +71,7 @@ const actions = {
         await section[method](...args.map((it) => (it[0] === '#' ? Number(it.slice(1)) : it)));
       }
     };
-    return warlock.section(name, work, options);
+    return warlock.section(name, work, ofSection);
   },
   misuse: () => lock.guard('LOCK.CHECK', name, 1),
   release: () => lock.release(),

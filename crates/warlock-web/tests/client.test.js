@@ -242,6 +242,35 @@ test('a section commits its writes with the release, or not at all', async () =>
   await warlock.lock('section');
 });
 
+test('a value of the grant is read once, and neither after a write nor after a loss', async () => {
+  const [warlock, other] = [await client(), await client()];
+  const run = (work) => warlock.section('reads', work, { reads: ['r:a', 'r:b', 'r:a'] });
+  const bytes = Uint8Array.of(255, 0);
+  await warlock.set('r:a', bytes);
+  await run(async (section) => {
+    await Promise.all([other.set('r:a', 'second'), other.set('r:b', 'unseen')]);
+    const reads = ['r:a', 'r:b', 'r:a'].map((key) => section.read('get', key));
+    assert.deepEqual(await Promise.all(reads), [bytes, null, 'second']);
+  });
+  await run(async (section) => {
+    const [, value] = await Promise.all([warlock.set('r:a', 'own'), section.read('GET', 'r:a')]);
+    assert.deepEqual([value, await section.read('GET', 'r:b')], ['own', 'unseen']);
+  });
+  const earlier = ['x', 'y', 'last'].flatMap((it) => [warlock.get('r:a'), warlock.set('r:a', it)]);
+  assert.equal(await run((section) => section.read('GET', 'r:a')), 'last');
+  await Promise.all(earlier);
+  const forced = async (section) => {
+    await other.command('LOCK.FORCE', 'reads', 'a test');
+    await eventually(() => assert.ok(section.signal.aborted));
+    await assert.rejects(section.read('GET', 'r:a'), FENCED);
+  };
+  await assert.rejects(run(forced), { code: 'lost' });
+  for (const reads of ['r:a', [1], range(17).map(String)]) {
+    await assert.rejects(warlock.section('reads', assert.fail, { reads }), /reads (is|has)/);
+  }
+  await assert.rejects(warlock.withLock('reads', assert.fail, { reads: [] }), /the options/);
+});
+
 test('calls that are made together run in their order, also beside mistakes', async () => {
   const relay = await relayTo(1);
   const warlock = await client([relay.url, urlOf(2)]);

@@ -43,6 +43,9 @@ export class Calls {
   /** When a node has last answered. A long queue that moves is no reason to fail. */
   #movedAt = 0;
   #last: Promise<unknown> | undefined;
+  /** The calls so far that may be writes, and those of them that have ended. */
+  #writes = 0;
+  #endedWrites = 0;
 
   constructor(
     private readonly dispatcher: Dispatcher,
@@ -50,6 +53,11 @@ export class Calls {
     private readonly catalog: Catalog,
     private readonly timeoutMs: number,
   ) {}
+
+  /** Two equal values show that no call has written between them. NaN equals nothing. */
+  get epoch(): number {
+    return this.#endedWrites === this.#writes && this.sessions.isSettled ? this.#writes : NaN;
+  }
 
   /** Resolves with the reply, or throws the error. The catalog tells whether it is a read. */
   command(command: Command, guard?: Guard, isRead?: boolean): Promise<Reply> {
@@ -79,6 +87,11 @@ export class Calls {
     const madeAt = performance.now();
     const size = sizeOf(operation);
     this.#waiting.push({ operation, guard, isRead, isHarmless, size, madeAt, result });
+    if (!isRead) {
+      const end = () => (this.#endedWrites += 1);
+      this.#writes += 1;
+      result.promise.then(end, end);
+    }
     if (!this.#isDriving) soon(this.#drive);
     this.#isDriving = true;
     return (this.#last = result.promise);

@@ -3,6 +3,7 @@
 import { Ending } from '../util.js';
 import { Roster } from './roster.js';
 import type { SessionChange } from './transport.js';
+import type { Reply } from './values.js';
 
 /** Why a lock is over although its holder has not released it. */
 export interface Loss {
@@ -20,6 +21,8 @@ export class LockRequest {
   token = 0;
   /** The log time of the grant, and when this client has heard of it by the clock of leases. */
   grant = { logTime: 0, heardAt: 0 };
+  /** The keys and values that have come with the grant, in turn. */
+  values: Reply[] | undefined;
   loss: Loss | undefined;
   onLoss: (() => void) | undefined;
   /** Aborts when the waiter has a grant, or must repeat its request. */

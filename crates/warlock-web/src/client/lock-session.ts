@@ -9,7 +9,7 @@ import type { Observer, Session } from './session.js';
 import { IDLE_MS, type Sessions } from './sessions.js';
 import { processName } from './system.js';
 import type { SessionEvent, Snapshot } from './transport.js';
-import type { Command } from './values.js';
+import type { Command, Reply } from './values.js';
 
 /** Requests that a session remembers because an attempt may arrive late. Then it is replaced. */
 const DOUBTFUL_MAX = 10_000;
@@ -97,11 +97,12 @@ export class LockSession implements Observer {
   }
 
   /** Records a grant, of which a reply or the stream has told. */
-  grant(request: LockRequest, token: number, logTime: number): void {
+  grant(request: LockRequest, token: number, logTime: number, values?: Reply[]): void {
     if (request.token === token) return;
     // A late attempt was granted after the release.
     if (request.token) return void this.#giveBack(request.name, request.owner, token);
     request.token = token;
+    request.values = values;
     request.news.abort();
     if (this.#isUnlisted(token)) return this.#end(request);
     if (!request.hold) return;
@@ -154,7 +155,7 @@ export class LockSession implements Observer {
     if (event.kind === 'snapshot') return this.#compare(event);
     const request = this.#requests.get(event.owner);
     if (event.kind === 'granted') {
-      this.#found(event);
+      this.#found(event, event.values);
     } else if (event.kind === 'withdrawn') {
       request?.news.abort();
     } else if (event.kind === 'ended' && request && [0, event.token].includes(request.token)) {
@@ -190,10 +191,10 @@ export class LockSession implements Observer {
   }
 
   /** Takes a request that the cluster has. With the token 0, the request waits. */
-  #found({ owner, token, time }: Snapshot['requests'][number]): void {
+  #found({ owner, token, time }: Snapshot['requests'][number], values?: Reply[]): void {
     const [request, name] = [this.#requests.get(owner), this.#doubtful.get(owner)];
     if (request && !request.isReleasing) {
-      if (token) this.grant(request, token, time);
+      if (token) this.grant(request, token, time, values);
     } else if (request ? token && token !== request.token : name !== undefined) {
       void this.#giveBack(request?.name ?? name!, owner, token);
     }

@@ -12,6 +12,7 @@ import {
   toArgument,
   toCommand,
   toFlatCommand,
+  toText,
   type Command,
   type Reply,
   type Word,
@@ -23,12 +24,22 @@ const CAUSE_WAIT_MS = 1000;
 
 const REASON_BYTES_MAX = 1024;
 
+const READS_MAX = 16;
+
 /** The start of a reason. No reason may keep a lock from being released. */
 function shortened(reason: unknown): string {
   if (reason === '') return reason;
   const bytes = new Uint8Array(REASON_BYTES_MAX);
   const { written } = new TextEncoder().encodeInto(String(reason), bytes);
   return new TextDecoder().decode(bytes.subarray(0, written));
+}
+
+function checkedReads(keys: readonly string[]): string[] {
+  if (!Array.isArray(keys) || keys.some((it) => typeof it !== 'string')) {
+    throw new TypeError("reads is a list of keys, such as ['balance']");
+  }
+  if (keys.length > READS_MAX) throw new RangeError(`reads has at most ${READS_MAX} keys`);
+  return [...new Set<string>(keys)].map(toArgument) as string[];
 }
 
 export interface LockOptions {
@@ -55,6 +66,11 @@ export interface LockOptions {
   maxHold?: number;
   /** Gives up the wait. */
   signal?: AbortSignal;
+}
+
+export interface SectionOptions extends LockOptions {
+  /** Up to 16 keys whose values come with the grant. The first `GET` of each needs no request. */
+  reads?: readonly string[];
 }
 
 export interface ReleaseOptions {
@@ -90,6 +106,8 @@ export class Lock {
   private constructor(
     { request, locks }: Grant,
     private readonly calls: Calls,
+    /** That of the calls when the lock was requested. */
+    private readonly epoch: number,
   ) {
     this.request = request;
     this.locks = locks;
@@ -102,7 +120,7 @@ export class Lock {
   static acquire(
     { locks, calls }: Locker,
     name: string,
-    options: LockOptions,
+    options: SectionOptions,
     candidate?: string,
   ): Promise<Lock> {
     const { wait = Infinity, ttl = 30_000, maxHold = Infinity } = options;
@@ -120,8 +138,10 @@ export class Lock {
     const others = [...(also as string[])].map(toArgument) as string[];
     const mode =
       permits === undefined ? (shared ? ['SHARED'] : []) : toCommand(['PERMITS', permits]);
-    const terms = { name: first, also: others, mode, wait, ttl, maxHold, candidate, signal };
-    return new Waiter(locks, terms).wait().then((grant) => new Lock(grant, calls));
+    const reads = options.reads === undefined ? [] : checkedReads(options.reads);
+    const { epoch } = calls;
+    const terms = { name: first, also: others, reads, mode, wait, ttl, maxHold, candidate, signal };
+    return new Waiter(locks, terms).wait().then((grant) => new Lock(grant, calls, epoch));
   }
 
   /** Aborts when the lock is released or lost. Stop the work that it protects then. */
@@ -158,6 +178,15 @@ export class Lock {
     } catch (error) {
       throw hasCode(error, 'FENCED') && (await this.#isFenced()) ? this.#fencedError() : error;
     }
+  }
+
+  /** @internal The reply to a `GET` that has come with the grant, once, unless it may be stale. */
+  takeValue(command: Command): Reply | undefined {
+    const { values } = this.request;
+    if (!values || command.length !== 2 || !/^get$/i.test(toText(command[0]!))) return undefined;
+    const at = values.findIndex((it, index) => index % 2 === 0 && it === command[1]);
+    if (at === -1 || this.calls.epoch !== this.epoch || !this.isHeld) return undefined;
+    return values.splice(at, 2)[1];
   }
 
   /** As `guard`, and releases the lock in the same step, even if the command fails. */

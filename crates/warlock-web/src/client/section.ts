@@ -45,7 +45,8 @@ export class Section {
       throw new TypeError('the read would not see a write that this section has collected');
     }
     if ((this.mode.permits ?? 1) > 1) this.#reads.push(command);
-    return await this.lock.execute(command, true);
+    const value = this.lock.takeValue(command);
+    return value === undefined ? await this.lock.execute(command, true) : value;
   }
 
   /**

@@ -27,6 +27,8 @@ export interface SessionChange {
   cause: string;
   by: string;
   reason: string;
+  /** The keys and values that a grant has read, in turn. */
+  values?: Reply[] | undefined;
 }
 
 export type SessionEvent = Snapshot | SessionChange;

@@ -22,6 +22,8 @@ export interface Terms {
   /** The arguments for the mode and the other names. */
   mode: Command;
   also: readonly string[];
+  /** The keys whose values are to come with the grant. */
+  reads: readonly string[];
   wait: number;
   ttl: number;
   maxHold: number;
@@ -154,7 +156,7 @@ export class Waiter {
       }
       if (sent.doubts > 0) locks.doubt(request);
       if (typeof reply === 'number') locks.grant(request, reply, 0);
-      if (Array.isArray(reply)) locks.grant(request, reply[0] as number, reply[1] as number);
+      if (Array.isArray(reply)) locks.grant(request, ...(reply as [number, number, Reply[]?]));
       if (reply !== 'QUEUED') break;
       locks.noteQueued();
       answerBy = this.#deadline + ANSWER_MS;
@@ -185,13 +187,14 @@ export class Waiter {
   }
 
   #acquire(locks: LockSession, request: LockRequest, answerBy: number): Request {
-    const { wait, mode, also } = this.terms;
+    const { wait, mode, also, reads } = this.terms;
     const build = () => {
       const words: Command = ['LOCK.ACQUIRE', request.name, request.owner, 'SESSION', locks.id];
       if (wait === Infinity) words.push('QUEUE', '0');
       else if (wait > 0) words.push('QUEUE', `${Math.max(Math.ceil(this.#leftMs()), 1)}`);
       if (request.hold) words.push('HOLD', `${request.hold.ms}`);
       if (mode.length > 0) words.push(...mode);
+      if (this.locks.sessions.isSettled) reads.forEach((key) => words.push('READ', key));
       return also.length > 0 ? words.concat('ALSO', also) : words;
     };
     const deadline = wait === Infinity ? undefined : answerBy;

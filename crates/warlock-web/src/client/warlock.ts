@@ -13,7 +13,7 @@ import { Feed, type FeedOptions } from './feed.js';
 import type { Http } from './http/http.js';
 import type { HttpTransport } from './http/transport.js';
 import { LockSessions } from './lock-session.js';
-import { Lock, type Locker, type LockOptions } from './lock.js';
+import { Lock, type Locker, type LockOptions, type SectionOptions } from './lock.js';
 import type { Login, LoginFiles } from './login.js';
 import { Nodes } from './nodes.js';
 import { Section } from './section.js';
@@ -258,7 +258,7 @@ export class Warlock {
   async section<T>(
     name: string,
     work: (section: Section) => Promise<T> | T,
-    options?: LockOptions,
+    options?: SectionOptions,
   ): Promise<T> {
     const { catalog } = this.#locker;
     const granted = this.#lockFor('section', name, work, options);
@@ -296,7 +296,8 @@ export class Warlock {
 
   #lockFor(call: string, name: string, work: unknown, options?: LockOptions): Promise<Lock> {
     if (typeof work !== 'function') throw new TypeError(`call ${call}(name, function, options)`);
-    if (options !== undefined) checkOptions('lock', options, LOCK_OPTIONS);
+    const names = call === 'section' ? `${LOCK_OPTIONS} reads` : LOCK_OPTIONS;
+    if (options !== undefined) checkOptions(call, options, names);
     return Lock.acquire(this.#locker, name, options ?? {});
   }
 

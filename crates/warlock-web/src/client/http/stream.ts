@@ -22,6 +22,7 @@ interface Message {
   cause?: string;
   by?: unknown;
   reason?: unknown;
+  values?: unknown[];
   last_token?: number;
   requests?: Message[];
 }
@@ -36,7 +37,13 @@ export function parseEvent(json: unknown): SessionEvent {
   const own = requestOf(message);
   if (kind === 'snapshot')
     return { kind, time: own.time, lastToken, requests: requests.map(requestOf) };
-  return { kind: kind as SessionChange['kind'], ...own, cause, by: text(by), reason: text(reason) };
+  const details = {
+    cause,
+    by: text(by),
+    reason: text(reason),
+    values: message.values?.map(decode),
+  };
+  return { kind: kind as SessionChange['kind'], ...own, ...details };
 }
 
 export class HttpStream implements Stream {

@@ -265,6 +265,7 @@ function changeOf(push: Reply[]): SessionChange {
     cause: cause ?? '',
     by: toText(by ?? ''),
     reason: toText(reason ?? ''),
+    values: push[9] as Reply[] | undefined,
   };
 }
 
