@@ -159,7 +159,7 @@ fn lookup_full<'t>(table: &'t [CommandSpec], name: &[u8]) -> Option<&'t CommandS
 fn info(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.array(10);
     reply.bulk(spec.name.as_bytes());
-    reply.integer(i64::from(spec.arity));
+    reply.integer(i64::from(spec.arity_at(version.number())));
     words_as_set(&spec.all_flags().collect::<Vec<_>>(), reply);
     for number in spec.key_range() {
         reply.integer(i64::from(number));
