@@ -1,10 +1,10 @@
 //! The event loop of one I/O worker.
 //!
 //! A turn takes the host's answers, new connections and ready sockets, and then sends the replies
-//! with one `write` per connection. If it has commands for the log, it gathers those that arrive
-//! meanwhile, and sends one chunk and one read index request for all. Pushes and the replies to
-//! blocked clients are written last, while the log is at work. TLS handshakes get a short slice of
-//! time after that.
+//! with one `write` per connection. If it has commands for the log or reads to confirm, it gathers
+//! those that arrive meanwhile, and sends one chunk and one read index request for all. Pushes and
+//! the replies to blocked clients are written last, while the log is at work. TLS handshakes get a
+//! short slice of time after that.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd as _, AsRawFd as _};
@@ -200,13 +200,13 @@ impl Worker {
         }
     }
 
-    /// Collects more commands before this turn's chunk leaves: a slot costs the same for one
-    /// command as for a hundred, and clients that share slots send in bursts. It never sleeps: it
-    /// yields, and polls again only while it finds more.
+    /// Collects more commands before this turn's chunk and read index request leave: each costs the
+    /// same for one command as for a hundred, and clients that share them send in bursts. The
+    /// worker never sleeps here: it yields, and polls again only while it finds more.
     fn gather(&mut self, events: &mut Events) {
         let mut gathered = 0;
         for _ in 0..GATHERINGS_MAX {
-            let leaving = self.turn.leaving();
+            let leaving = self.turn.leaving() + self.turn.leaving_readers();
             if leaving <= mem::replace(&mut gathered, leaving)
                 || !self.gathering.is_worth(leaving)
                 || self.turn.is_slow()

@@ -45,9 +45,6 @@ use crate::api::worker::ConnectionId;
 /// A client that sends nothing for so long in the middle of a request is stuck.
 const STUCK: Span = Span::from_millis(5_000);
 
-/// Shorter input has too few commands for prefetching to pay.
-const LOOKED_AHEAD_MIN: usize = 4 * "*2\r\n$3\r\nGET\r\n$4\r\n1234\r\n".len();
-
 /// A client connection of one worker.
 #[derive(Debug)]
 pub struct Connection {
@@ -491,11 +488,8 @@ impl Connection {
                 break;
             }
             let rest = &input[start..];
-            if commands % LOOKED_AHEAD == 0
-                && rest.len() >= LOOKED_AHEAD_MIN
-                && self.pipeline.unanswered() == 0
-            {
-                reader::look_ahead(&self.pipeline.state, rest, turn);
+            if commands % LOOKED_AHEAD == 0 && self.pipeline.unanswered() == 0 {
+                reader::look_ahead(&self.pipeline.state, &self.pipeline.read_grant, rest, turn);
             }
             match self.parser.parse(rest, spans) {
                 Ok(Progress::Complete { consumed }) => {

@@ -37,13 +37,27 @@ pub(crate) enum Verdict {
     NeedsLog,
 }
 
-/// Prefetches the keys of the reads at the start of `input`.
-pub(super) fn look_ahead(state: &ConnectionState, input: &[u8], turn: &mut Turn) {
+/// Shorter input has too few commands for prefetching to pay.
+const LOOKED_AHEAD_MIN: usize = 4 * "*2\r\n$3\r\nGET\r\n$4\r\n1234\r\n".len();
+
+/// Prefetches the keys of the reads at the start of `input`, unless they wait for a read index.
+#[inline]
+pub(super) fn look_ahead(
+    state: &ConnectionState,
+    grant: &ReadGrant,
+    input: &[u8],
+    turn: &mut Turn,
+) {
+    if input.len() < LOOKED_AHEAD_MIN {
+        return;
+    }
     let (next, store, database) = (glance(input), &turn.shared.store, state.database);
     let looks = |[name, ..]: [&[u8]; 3]| {
         warlock_store::lookup(name).is_some_and(|it| it.class == Class::Read)
     };
-    if next.clone().next().is_some_and(looks) {
+    if next.clone().next().is_some_and(looks)
+        && grant.permit(state.reads, &turn.front, &turn.shared).is_some()
+    {
         store.look_ahead(database, next, &mut turn.hashed);
     }
 }

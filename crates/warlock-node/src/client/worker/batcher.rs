@@ -147,6 +147,15 @@ impl Batcher {
         self.first_queueing.get_or_insert(now);
     }
 
+    /// Records that a request waits for the commands of `connection`. If the chunk has one of them,
+    /// it is urgent.
+    pub(crate) fn hurry(&mut self, connection: ConnectionId) {
+        let is_held = self.unhurried >= self.calls.len();
+        if is_held && self.calls.iter().any(|call| call.connection == connection) {
+            self.unhurried = 0;
+        }
+    }
+
     /// Has `push` add a read to the batch for a remote backend, and returns its encoded length.
     pub(crate) fn add_remote_read(
         &mut self,

@@ -71,7 +71,7 @@ pub struct Turn {
     pub(super) stats: Stats,
     /// Scratch space for parsing deferred commands.
     pub(super) deferred_spans: RequestSpans,
-    /// The prefetched keys of the input that is being parsed; empty at all other times.
+    /// The prefetched keys of the requests that are being run; empty at all other times.
     pub(super) hashed: HashedKeys,
     /// Limits the warnings about oversized requests.
     pub(super) oversized: LogThrottle,
@@ -259,6 +259,12 @@ impl Turn {
     /// How many scripts and transactions were answered beside the log since the last call.
     pub const fn take_compound_reads(&mut self) -> u64 {
         self.compounds.take_answered()
+    }
+
+    /// How many connections share the read index that is requested with this turn.
+    #[must_use]
+    pub const fn leaving_readers(&self) -> usize {
+        self.read_indexes.leaving()
     }
 
     /// How many commands leave for the log with this turn.

@@ -54,6 +54,11 @@ impl ReadIndexes {
         self.last_number + 1
     }
 
+    /// How many connections the ticket serves that is requested with this turn.
+    pub(super) const fn leaving(&self) -> usize {
+        if self.in_flight.len() < TICKETS_IN_FLIGHT { self.unasked.len() } else { 0 }
+    }
+
     /// Ends a turn that began at `now`.
     pub(super) fn note_turn(&mut self, now: Instant) {
         if !self.unasked.is_empty() {

@@ -102,6 +102,27 @@ fn reads_between_writes_go_through_the_log_in_one_round() {
 }
 
 #[test]
+fn the_sections_of_many_tasks_share_a_round() {
+    let node = Node::master();
+    let mut client = node.client();
+    client.send(pipeline(&["SESSION.OPEN 60000"]));
+    let session = client.line()[1..].to_owned();
+    let mut sections = Vec::new();
+    for task in 1..=3 {
+        client.send(pipeline(&[&format!("LOCK.ACQUIRE l{task} me SESSION {session}")]));
+        let lock = format!("l{task} {}", &client.line()[1..]);
+        sections.push("GET k".to_owned());
+        sections.push(format!("LOCK.COMMIT {session} {task} 1 {lock} WRITE 2 INCR k"));
+    }
+    node.core(|core| (core.hold_writes, core.commands) = (true, 0));
+    client.send(pipeline(&Vec::from_iter(sections.iter().map(String::as_str))));
+    node.wait_for("all but the first read are asked", |core| core.commands == 5);
+    node.release();
+    client.expect("$-1\r\n*2\r\n+COMMITTED\r\n*1\r\n:1\r\n$1\r\n1\r\n");
+    client.expect("*2\r\n+COMMITTED\r\n*1\r\n:2\r\n$1\r\n2\r\n*2\r\n+COMMITTED\r\n*1\r\n:3\r\n");
+}
+
+#[test]
 fn commands_that_arrive_together_travel_together() {
     let node = Node::with_workers(Limits::DEFAULT, 1);
     node.core(|core| core.hold_writes = true);

@@ -4,6 +4,7 @@ use std::mem;
 
 use warlock_resp::Request;
 use warlock_store::Class;
+use warlock_store::limits::LOOKED_AHEAD;
 
 use super::Pipeline;
 use super::order::Awaited;
@@ -12,6 +13,7 @@ use crate::client::connection::admit::admit;
 use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::proof::proof_needed;
 use crate::client::connection::queues::deferred::DeferredKind;
+use crate::client::connection::reader::look_ahead;
 use crate::client::connection::step::{Reason, Step};
 use crate::client::worker::Turn;
 
@@ -23,6 +25,9 @@ impl Pipeline {
         let deferred = self.deferred.get_or_insert_default();
         deferred.push(request, kind);
         if is_first {
+            if self.awaits_log() {
+                turn.batcher.hurry(self.state.id);
+            }
             return;
         }
         let is_only_write = kind == DeferredKind::Write && deferred.writes() == 1;
@@ -68,6 +73,9 @@ impl Pipeline {
         let reads_max = reads_through_log_bytes(turn);
         let mut spans = mem::take(&mut turn.deferred_spans);
         while let Some(request) = deferred.first(&mut spans) {
+            if (all - deferred.len()) % LOOKED_AHEAD == 0 && !self.awaits_log() {
+                look_ahead(&self.state, &self.read_grant, deferred.encoded(), turn);
+            }
             let must_yield = || turn.time_slice.is_spent(self.state.id, turn.now, &turn.front);
             let step = if self.output.is_full(&self.state.login, turn) {
                 Step::Waits(Reason::Output)
@@ -96,6 +104,7 @@ impl Pipeline {
         if deferred.len() == 0 {
             self.read_grant.revoke();
         }
+        turn.hashed.clear();
         turn.deferred_spans = spans;
         self.deferred = Some(deferred);
     }
@@ -103,10 +112,12 @@ impl Pipeline {
     /// How a request that is about to be deferred affects those after it.
     fn deferred_kind(&self, request: Request<'_>, turn: &mut Turn) -> DeferredKind {
         // A request that cannot run as it is needs a read index, for its refusal or for its login.
+        // A read needs one in any case.
         let command = commands::look_up(request, &turn.shared.store).ok().filter(|command| {
-            admit(*command, request, &self.state, turn).is_ok()
-                && !(command.is_on_data()
-                    && proof_needed(&self.state, *command, request, false, turn).is_some())
+            command.route(request) == Route::Read
+                || (admit(*command, request, &self.state, turn).is_ok()
+                    && !(command.is_on_data()
+                        && proof_needed(&self.state, *command, request, false, turn).is_some()))
         });
         let mut only_reads =
             |it: Command| it.spec.runs_others() && turn.compounds.admits(it.spec, request);
@@ -124,6 +135,7 @@ impl Pipeline {
             Some(Route::Log) if command.is_some_and(|it| it.spec.class == Class::Write) => {
                 DeferredKind::Write
             }
+            Some(Route::Here(Needs::Commit)) => DeferredKind::Write,
             Some(Route::Log | Route::Here(Needs::Replicas | Needs::Target)) => {
                 DeferredKind::Barrier
             }

@@ -88,6 +88,10 @@ impl Deferred {
     }
 
     pub(crate) fn push(&mut self, request: Request<'_>, kind: DeferredKind) {
+        if self.start > self.bytes.len() / 2 {
+            self.bytes.drain(..self.start);
+            self.start = 0;
+        }
         let before = self.bytes.len();
         encode_request(request.args(), &mut self.bytes);
         self.items.push_back(Item { length: self.bytes.len() - before, kind });
@@ -114,15 +118,13 @@ impl Deferred {
         Some(spans.request(bytes))
     }
 
+    /// Removes the first request. The others stay where they are in memory.
     pub(crate) fn pop(&mut self) {
         let Some(item) = self.items.pop_front() else { return };
         self.start += item.length;
         self.writes -= usize::from(item.kind == DeferredKind::Write);
         if self.items.is_empty() {
             self.clear();
-        } else if self.start >= self.bytes.len() / 2 {
-            self.bytes.drain(..self.start);
-            self.start = 0;
         }
     }
 

@@ -138,6 +138,18 @@ fn a_request_that_only_queues_waits_a_moment_for_the_release() {
 }
 
 #[test]
+fn a_request_that_only_queues_leaves_at_once_if_its_client_waits_behind_it() {
+    let (mut batcher, now) = (Batcher::new(0, 1, &Limits::DEFAULT), Instant::from_nanos(1 << 40));
+    let caller = Caller { connection: ConnectionId(1), protocol: Protocol::Resp2 };
+    batcher.note_queueing(now);
+    batcher.submit(caller, Head::command(0), [&b"LOCK.ACQUIRE"[..]].into_iter(), false, now);
+    batcher.hurry(ConnectionId(2));
+    assert!(batcher.held_until(now).is_some());
+    batcher.hurry(caller.connection);
+    assert_eq!(batcher.held_until(now), None);
+}
+
+#[test]
 fn a_worker_polls_for_the_index_of_a_lone_reader_and_then_for_its_next_command() {
     let (mut batcher, now) = (Batcher::new(0, 1, &Limits::DEFAULT), Instant::from_nanos(0));
     batcher.note_index_asked(true, now);
