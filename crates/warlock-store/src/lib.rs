@@ -85,7 +85,7 @@ pub use warlock_keyspace::keyspace::by_user::ByUser;
 pub use warlock_keyspace::keyspace::clients::{ClientCounts, Presence, Process};
 pub use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 pub use warlock_keyspace::keyspace::events::live::{LiveChange, Subject};
-pub use warlock_keyspace::keyspace::events::streams::{SessionChange, Stream};
+pub use warlock_keyspace::keyspace::events::streams::{KeyValues, SessionChange, Stream};
 pub use warlock_keyspace::keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use warlock_keyspace::keyspace::locks::changes::{
     EndedHold, EtcdContender, EtcdMove, EtcdPlace, Forcing, HoldEnd, LockChange, push_word,

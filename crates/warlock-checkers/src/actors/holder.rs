@@ -223,6 +223,11 @@ impl Actor {
         }
         let message = Message::Reply(sent, reply);
         journal.holders.received.push(Received { origin: self.origin(), at_ns, message });
+        if let Value::Array(parts) = value
+            && journal.holders.note_grant_value(parts).is_none()
+        {
+            self.wonder(&format!("the values of {value:?}"), journal);
+        }
     }
 
     /// Takes a push. Returns whether the connection is of any use after it.
@@ -238,7 +243,8 @@ impl Actor {
         self.session.iter_mut().for_each(|own| own.take_change(change));
         let message = Message::Push(session, change);
         journal.holders.received.push(Received { origin: self.origin(), at_ns, message });
-        true
+        journal.holders.note_grant_value(push).is_some()
+            || self.wonder(&format!("the values of {push:?}"), journal)
     }
 }
 
@@ -282,6 +288,11 @@ impl Session {
     }
 }
 
+/// Whether the request with this index asks for the string of its lock with the grant.
+const fn reads_with_grant(request: usize) -> bool {
+    request % 2 == 1
+}
+
 /// The words of the command with the index `sent`.
 fn encode(command: Command, sent: usize, log: &HolderLog) -> String {
     let option = |name, value: Option<u64>| value.map_or_default(|it| format!(" {name} {it}"));
@@ -297,7 +308,9 @@ fn encode(command: Command, sent: usize, log: &HolderLog) -> String {
             let LockRequest { session, lock, is_shared, hold_ms, .. } = log.requests[request];
             let (shared, queue) = (flag(" SHARED", is_shared), option("QUEUE", queue_ms));
             let hold = option("HOLD", hold_ms);
-            format!("LOCK.ACQUIRE h{lock} h{request} SESSION {session}{shared}{queue}{hold}")
+            let read =
+                if reads_with_grant(request) { format!(" READ hs{lock}") } else { String::new() };
+            format!("LOCK.ACQUIRE h{lock} h{request} SESSION {session}{shared}{queue}{hold}{read}")
         }
         Command::Cancel { request } => {
             format!("LOCK.CANCEL h{} h{request}", log.requests[request].lock)

@@ -350,6 +350,19 @@ pub const CALL_WINDOW: u64 = 4096;
 /// Limit (locks): Streams of one session on one node. A further one closes the oldest.
 pub const STREAMS_PER_SESSION: usize = 8;
 
+/// Limit (locks): Keys that one request names with `READ`. The request gets `-ERR`.
+pub const GRANT_KEYS_MAX: usize = 16;
+
+/// Limit (locks): Bytes of the keys and values that come with a grant. Further ones are left out.
+pub const GRANT_VALUES_BYTES: usize = 4096;
+
+/// Waiting requests whose keys a node remembers. The grants of others bring no values.
+pub const GRANT_READS_KEPT: usize = 2048;
+
+/// Grants of waiting requests for which a node reads values at once. A shared lock may be granted
+/// to thousands in one step.
+pub const GRANT_READS_AT_ONCE: usize = 64;
+
 /// Limit (once): Bytes of the replies that one session keeps. The oldest are dropped.
 pub const KEPT_BYTES_PER_SESSION: u64 = 4 * 1024 * 1024;
 

@@ -56,6 +56,9 @@ pub struct SessionEvent {
     by: Option<Text>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<Text>,
+    /// Each key that comes with a grant, and then its value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values: Option<Vec<Option<Text>>>,
 }
 
 /// A request in a snapshot. The token and the time of the grant are null while the request waits.
@@ -168,7 +171,8 @@ impl SessionEvent {
     }
 
     fn of_change(push: &Reply) -> Option<Self> {
-        let [_, _, kind, owner, token, time, cause, by, reason, ..] = push.as_array()? else {
+        let [_, _, kind, owner, token, time, cause, by, reason, rest @ ..] = push.as_array()?
+        else {
             return None;
         };
         let text = |reply: &Reply| reply.as_bytes().filter(|it| !it.is_empty()).map(Text::new);
@@ -180,6 +184,8 @@ impl SessionEvent {
             cause: text(cause),
             by: text(by),
             reason: text(reason),
+            values: (rest.first().and_then(Reply::as_array))
+                .map(|values| values.iter().map(|it| it.as_bytes().map(Text::new)).collect()),
             ..Self::default()
         })
     }

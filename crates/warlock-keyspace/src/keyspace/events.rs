@@ -14,7 +14,7 @@ use warlock_data::base::limits::{DATABASES, DENIALS_PER_ENTRY, LOGGED_LENGTH, WO
 use warlock_data::log::entry::{ConnectionId, EntryId};
 
 use self::live::LiveChange;
-use self::streams::{SessionChange, Stream, Streams};
+use self::streams::{GrantKeys, SessionChange, Stream, Streams};
 use super::refusals::{Addressee, Context, Refusal};
 use super::settings::Settings;
 
@@ -261,9 +261,10 @@ impl Events {
         self.list.extend(dismissals);
     }
 
-    pub fn take(&mut self) -> Vec<Event> {
-        self.streams.remove_ended(&self.list);
-        std::mem::take(&mut self.list)
+    /// Takes the events. Also returns the keys of the grants among them, by their index.
+    pub fn take(&mut self) -> (Vec<Event>, Vec<(usize, GrantKeys)>) {
+        let granted = self.streams.remove_ended(&self.list);
+        (std::mem::take(&mut self.list), granted)
     }
 }
 

@@ -421,6 +421,7 @@ impl World {
         counters.grants_pushed = holders.grants_pushed;
         counters.holds_forced = holders.holds_forced;
         counters.holds_overdue = holders.holds_overdue;
+        counters.grants_with_values = holders.grants_with_values;
         counters.lock_waits_ended = holders.waits_timed_out;
         counters.sessions_over = holders.sessions_over;
         (counters.commits, counters.commits_aborted) = (holders.commits, holders.commits_aborted);

@@ -345,6 +345,8 @@ counters! {
     holds_forced,
     /// Ends of overdue holds that streams pushed.
     holds_overdue,
+    /// Grants that brought the value of a key.
+    grants_with_values,
     /// Timeouts of waits that streams pushed.
     lock_waits_ended,
     /// Ends of sessions that streams pushed.

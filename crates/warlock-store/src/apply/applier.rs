@@ -49,6 +49,7 @@ use super::budget::BatchBudget;
 use super::transaction::transact;
 use crate::commands::executor::{CommandSet, Executor};
 use crate::commands::legacy::Legacy as _;
+use crate::commands::locks::grant_values;
 use crate::commands::observer::Observer;
 use crate::commands::proxy::pipeline::Pipeline;
 use crate::commands::script_cache::ScriptCache;
@@ -361,7 +362,9 @@ impl Applier {
 
     /// Takes the events, in their order. No lock is held between two steps.
     pub fn take_events(&mut self) -> Vec<Event> {
-        self.keyspace.state.events.take()
+        let (mut events, granted) = self.keyspace.state.events.take();
+        grant_values::attach(&self.keyspace, &mut events, granted);
+        events
     }
 
     /// Ends the batch: from here on its slot counts as applied.

@@ -127,6 +127,11 @@ impl CommandSpec {
         judge_words(access, (user, 0), &[command.as_bytes(), name]).is_ok()
     }
 
+    /// Whether a user may run `GET` for this key of a database.
+    pub(super) fn may_get(access: &Access, who: (User, u8), key: &[u8]) -> bool {
+        judge_words(access, who, &[b"get", key]).is_ok()
+    }
+
     /// Whether a user may run `SESSION.WATCH`.
     #[must_use]
     pub fn may_watch_sessions(access: &Access, user: User) -> bool {

@@ -3,6 +3,7 @@
 mod calls;
 mod commits;
 mod delays;
+mod grant_values;
 mod once;
 mod pages;
 mod streams;

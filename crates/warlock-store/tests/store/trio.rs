@@ -187,9 +187,12 @@ impl Trio {
             }
             Event::Live(it) => vec![format!("live {} {}", it.event, it.name.escape_ascii())],
             Event::Streamed { to, change } => {
-                let SessionChange { event, owner, cause, by, reason, .. } = *change;
+                let SessionChange { event, owner, cause, by, reason, values, .. } = *change;
                 let [owner, reason] = [owner, reason].map(|it| String::from_utf8(it).unwrap());
-                let words = [event, &owner, cause, &by, &reason];
+                let mut encoded = Vec::new();
+                values.write(&mut ReplyWriter::new(&mut encoded, Protocol::Resp2));
+                let values = if values.0.is_empty() { String::new() } else { show(&encoded) };
+                let words = [event, &owner, cause, &by, &reason, &values];
                 let words = Vec::from_iter(words.into_iter().filter(|it| !it.is_empty()));
                 vec![format!("{} {}", to.connection.0, words.join(" "))]
             }

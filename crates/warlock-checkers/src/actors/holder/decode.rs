@@ -2,7 +2,7 @@
 
 use warlock_resp::Value;
 
-use super::{Cause, Change, Command, Grant, HolderLog, Reply, Snapshot};
+use super::{Cause, Change, Command, Grant, HolderLog, Reply, Snapshot, reads_with_grant};
 
 impl HolderLog {
     pub(super) fn decode_reply(&self, command: Command, value: &Value) -> Option<Reply> {
@@ -16,8 +16,12 @@ impl HolderLog {
             }
             (Command::Acquire { .. }, Value::Simple(text)) if text == "QUEUED" => Reply::Queued,
             (Command::Acquire { .. } | Command::Cancel { .. }, Value::Null) => Reply::Nil,
-            (Command::Acquire { request, .. }, _) if self.requests[request].hold_ms.is_some() => {
-                let [token, time] = elements(value)?;
+            (Command::Acquire { request, .. }, _)
+                if self.requests[request].hold_ms.is_some() || reads_with_grant(request) =>
+            {
+                let Value::Array(parts) = value else { return None };
+                let has_all = parts.len() == 2 + usize::from(reads_with_grant(request));
+                let [token, time] = parts.first_chunk().filter(|_| has_all)?;
                 let (token, time_ms) = (integer(token)?, Some(integer(time)?));
                 Reply::Granted(Grant { request, token, time_ms })
             }
@@ -33,7 +37,7 @@ impl HolderLog {
 
     /// The session and the change of a push.
     pub(super) fn decode_push(&self, push: &[Value]) -> Option<(u64, Change)> {
-        let [_, session, event, owner, token, time, cause, by, reason] = push else { return None };
+        let [_, session, event, owner, token, time, cause, by, reason] = push.first_chunk()?;
         let (token, time_ms) = (integer(token)?, Some(integer(time)?));
         let cause = match text(cause)? {
             "timeout" => Some(Cause::Timeout),
@@ -53,6 +57,19 @@ impl HolderLog {
             _ => return None,
         };
         Some((integer(session)?, change))
+    }
+
+    /// Records the value at the end of the newest message, if that is a grant and has one.
+    pub(super) fn note_grant_value(&mut self, parts: &[Value]) -> Option<()> {
+        let index = self.received.len() - 1;
+        if let (Some(Value::Array(pairs)), [_]) =
+            (parts.last(), self.received[index].message.grants())
+            && !pairs.is_empty()
+        {
+            let [_key, value] = pairs.as_array()?;
+            self.grant_values.insert(index, self.decode_marks(value)?);
+        }
+        Some(())
     }
 
     fn decode_snapshot(&self, fields: &[(Value, Value)]) -> Option<Snapshot> {

@@ -16,6 +16,8 @@ pub struct HolderLog {
     pub(crate) sent: Vec<Sent>,
     /// Errors that leave the outcome open, or that have no effect, are omitted.
     pub(crate) received: Vec<Received>,
+    /// The marks in the string of a lock that came with a grant, by the index of that message.
+    pub(crate) grant_values: BTreeMap<usize, Vec<usize>>,
 }
 
 /// A request for a lock, however often it is sent.
@@ -138,6 +140,7 @@ pub struct HolderTally {
     /// Streams that began with a request in their snapshot.
     pub streams_resumed: u64,
     pub grants_pushed: u64,
+    pub grants_with_values: u64,
     pub holds_forced: u64,
     pub holds_overdue: u64,
     pub waits_timed_out: u64,
@@ -150,7 +153,8 @@ impl HolderLog {
     /// Counts the messages of each kind.
     #[must_use]
     pub fn tally(&self) -> HolderTally {
-        let mut tally = HolderTally::default();
+        let grants_with_values = self.grant_values.len() as u64;
+        let mut tally = HolderTally { grants_with_values, ..HolderTally::default() };
         for Received { message, .. } in &self.received {
             let counter = match message {
                 Message::Reply(_, Reply::Snapshot(it)) if it.holds.len() + it.waiting.len() > 0 => {

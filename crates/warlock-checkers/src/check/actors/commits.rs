@@ -1,5 +1,6 @@
 //! A section writes all or nothing, once, as the reply to its commit says, and in the order of the
-//! tokens. No read sees a part of it.
+//! tokens. No read sees a part of it. A value that comes with a grant has the writes of all earlier
+//! tokens, and of no later one.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +48,21 @@ pub(super) fn all_or_nothing(log: &HolderLog) -> Result<(), Violation> {
                 marks.iter().for_each(|section| _ = written.entry(*section).or_insert(index));
             }
             _ => {}
+        }
+    }
+    for (&index, marks) in &log.grant_values {
+        let grant = log.received[index].message.grants()[0];
+        let lock = log.requests[grant.request].lock;
+        check_marks(log, 0, marks, &outcomes).map_err(|words| blame(index, words))?;
+        let is_earlier = |section: &usize| log.sections[*section].token < grant.token;
+        let is_due = |section: &&usize| {
+            let it = &log.sections[**section];
+            log.requests[it.request].lock == lock && it.marks(0) > 0 && is_earlier(section)
+        };
+        if let Some(section) = written.keys().filter(is_due).find(|it| !marks.contains(it)) {
+            return Err(blame(index, format!("has a value that lacks section {section}")));
+        } else if let Some(section) = marks.iter().find(|it| !is_earlier(it)) {
+            return Err(blame(index, format!("has a value with the later section {section}")));
         }
     }
     Ok(())
@@ -97,10 +113,17 @@ fn check_marks(
 mod tests {
     use super::super::story::assert_says;
     use super::*;
-    use crate::actors::holder::{Section, Write};
+    use crate::actors::holder::{Change, Grant, Section, Write};
 
     /// Judges these commits and a read. Sections 0 and 1 append twice, and section 2 then fails.
     fn judged(commits: &[(usize, Reply)], marks: &[usize]) -> Result<(), Violation> {
+        let mut log = committed(commits);
+        let read = Command::Read { lock: 0, key: 0, token: None };
+        log.exchange(1, 2, read, Reply::Marks(marks.to_vec()));
+        all_or_nothing(&log)
+    }
+
+    fn committed(commits: &[(usize, Reply)]) -> HolderLog {
         let mut log = HolderLog::of_one_request();
         for (token, last) in [(5, Write::Push), (6, Write::Push), (7, Write::BadNumber)] {
             let writes = vec![Write::Append, Write::Script, last];
@@ -109,9 +132,20 @@ mod tests {
         for (section, reply) in commits {
             log.exchange(0, 1, Command::Commit { section: *section }, reply.clone());
         }
-        let read = Command::Read { lock: 0, key: 0, token: None };
-        log.exchange(1, 2, read, Reply::Marks(marks.to_vec()));
-        all_or_nothing(&log)
+        log
+    }
+
+    #[test]
+    fn a_value_of_another_time_than_its_hold_is_found() {
+        let granted = |marks: &[usize]| {
+            let mut log = committed(&[(0, Reply::Committed(3))]);
+            log.push(1, 2, Change::Granted(Grant { request: 0, token: 6, time_ms: None }));
+            log.grant_values.insert(log.received.len() - 1, marks.to_vec());
+            all_or_nothing(&log)
+        };
+        assert_eq!(granted(&[0, 0]), Ok(()));
+        assert_says(granted(&[]), "lacks section 0");
+        assert_says(granted(&[0, 0, 1, 1]), "later section 1");
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl Notices<'_> {
             waited_ms,
         });
         if let Some(session) = self.streamed(claim, waited_ms.is_none()) {
-            let change = SessionChange::of(session, "granted", &claim.owner, "");
+            let change = SessionChange::of(session, SessionChange::GRANTED, &claim.owner, "");
             let change = SessionChange { token, time_ms: claim.since_ms, ..change };
             self.state.events.stream(&change, waited_ms.is_none());
         }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use warlock_data::base::limits::STREAMS_PER_SESSION;
+use warlock_data::base::limits::{GRANT_READS_KEPT, GRANT_VALUES_BYTES, STREAMS_PER_SESSION};
 use warlock_data::log::entry::{ConnectionId, User};
 use warlock_resp::ReplyWriter;
 
@@ -35,6 +35,21 @@ pub struct SessionChange {
     pub by: String,
     /// The text that was given with `LOCK.FORCE` or `LOCK.RELEASE`.
     pub reason: Vec<u8>,
+    /// The values that come with a grant.
+    pub values: KeyValues,
+}
+
+/// Keys with their values. A key that does not exist has none.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct KeyValues(pub Vec<(Vec<u8>, Option<Vec<u8>>)>);
+
+/// The keys that a waiting request has named with `READ`.
+#[derive(Clone, Debug)]
+pub struct GrantKeys {
+    /// Their database.
+    pub db: usize,
+    /// The keys.
+    pub keys: Vec<Vec<u8>>,
 }
 
 /// A connection of this node that watches a session.
@@ -55,9 +70,30 @@ pub struct Streams {
     by_session: BTreeMap<u64, Vec<Stream>>,
     /// Newest first.
     forcings: VecDeque<Forcing>,
+    /// By the session and the owner of the request. Only watched sessions have entries.
+    grant_keys: BTreeMap<u64, BTreeMap<Vec<u8>, GrantKeys>>,
+    /// The number of those entries.
+    grant_keys_count: usize,
+}
+
+impl KeyValues {
+    /// Writes each key and then its value, as one array.
+    pub fn write(&self, reply: &mut ReplyWriter<'_>) {
+        reply.array(2 * self.0.len());
+        for (key, value) in &self.0 {
+            reply.bulk(key);
+            match value {
+                Some(value) => reply.bulk(value),
+                None => reply.null(),
+            }
+        }
+    }
 }
 
 impl SessionChange {
+    /// The event of a grant.
+    pub const GRANTED: &str = "granted";
+
     /// The last event of a session.
     pub const OVER: &str = "over";
 
@@ -68,12 +104,14 @@ impl SessionChange {
     /// An upper bound on its bytes, in memory and as a push.
     #[must_use]
     pub const fn length(&self) -> usize {
-        2 * size_of::<Self>() + self.owner.len() + self.by.len() + self.reason.len()
+        let values = if self.values.0.is_empty() { 0 } else { 2 * GRANT_VALUES_BYTES };
+        2 * size_of::<Self>() + self.owner.len() + self.by.len() + self.reason.len() + values
     }
 
     /// Writes the change as a push.
     pub fn write(&self, reply: &mut ReplyWriter<'_>) {
-        reply.push(9);
+        let has_values = !self.values.0.is_empty();
+        reply.push(9 + usize::from(has_values));
         reply.bulk(b"session");
         reply.integer(self.session.cast_signed());
         reply.bulk(self.event.as_bytes());
@@ -82,6 +120,9 @@ impl SessionChange {
         reply.integer(self.time_ms.cast_signed());
         for text in [self.cause.as_bytes(), self.by.as_bytes(), &self.reason] {
             reply.bulk(text);
+        }
+        if has_values {
+            self.values.write(reply);
         }
     }
 }
@@ -103,17 +144,28 @@ impl Streams {
         self.forcings.iter().find(|it| is_named(&it.name))
     }
 
-    /// Forgets the streams that these events end. No step can take the events back any more.
-    pub(super) fn remove_ended(&mut self, events: &[Event]) {
-        for event in events {
-            if let Event::Streamed { change, .. } = event
-                && change.event == SessionChange::OVER
-            {
-                self.by_session.remove(&change.session);
+    /// Forgets the streams and the waits that these events end. No step can take the events back
+    /// any more. Returns the keys of each grant that has some, with the index of its event.
+    pub(super) fn remove_ended(&mut self, events: &[Event]) -> Vec<(usize, GrantKeys)> {
+        let mut granted = Vec::new();
+        for (index, event) in events.iter().enumerate() {
+            if let Event::Streamed { change, .. } = event {
+                if change.event == SessionChange::OVER {
+                    self.by_session.remove(&change.session);
+                    let waits = self.grant_keys.remove(&change.session);
+                    self.grant_keys_count -= waits.map_or(0, |it| it.len());
+                } else if let Some(waits) = self.grant_keys.get_mut(&change.session)
+                    && let Some(keys) = waits.remove(&change.owner)
+                {
+                    self.grant_keys_count -= 1;
+                    granted
+                        .extend((change.event == SessionChange::GRANTED).then_some((index, keys)));
+                }
             } else if let Event::Dismissed { connection: None, .. } = event {
-                self.by_session.clear();
+                *self = Self { forcings: std::mem::take(&mut self.forcings), ..Self::default() };
             }
         }
+        granted
     }
 
     #[inline]
@@ -137,6 +189,21 @@ impl Events {
         if streams.len() > STREAMS_PER_SESSION {
             let connection = Some(streams.remove(0).connection);
             self.push(Event::Dismissed { connection, reason: "its session has newer streams" });
+        }
+    }
+
+    /// Remembers the keys of a waiting request, if a stream on this node will report its grant.
+    pub fn note_grant_keys(
+        &mut self,
+        session: u64,
+        owner: &[u8],
+        keys: impl FnOnce() -> GrantKeys,
+    ) {
+        let streams = &mut self.streams;
+        if streams.wants(session, false) && streams.grant_keys_count < GRANT_READS_KEPT {
+            let earlier =
+                streams.grant_keys.entry(session).or_default().insert(owner.into(), keys());
+            streams.grant_keys_count += usize::from(earlier.is_none());
         }
     }
 

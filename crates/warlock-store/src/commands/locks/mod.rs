@@ -1,5 +1,6 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
+pub(crate) mod grant_values;
 pub(crate) mod listing;
 pub(crate) mod pages;
 pub(crate) mod release;
@@ -46,7 +47,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .docs(SINCE, LOGARITHMIC, "Take a lock, and get its fencing token")
         .usage(
             "name owner [PX milliseconds] [SESSION session-id] [SHARED | PERMITS count] [BLOCK \
-             timeout | QUEUE timeout] [HOLD milliseconds] [NOTIFY channel] [ALSO name [name ...]]",
+             timeout | QUEUE timeout] [HOLD milliseconds] [READ key [READ key ...]] [NOTIFY \
+             channel] [ALSO name [name ...]]",
         ),
     write("lock.extend", 4, extend, "fast", "lock")
         .targets(LockTarget::Lock)
@@ -101,9 +103,9 @@ enum Waiting {
 }
 
 fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let has_hold = step.scope.shared.has(Feature::LockProtocol);
-    let (mut claim, mut waiting) = parse_claim(step.args(1), has_hold)?;
-    step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
+    let has_protocol = step.scope.shared.has(Feature::LockProtocol);
+    let (mut claim, mut waiting, keys) = parse_claim(step.args(1), has_protocol)?;
+    step.scope.work(WORK_PER_NAME * (claim.names.len() + keys.len()) as u64)?;
     (claim.since_ms, claim.user) = (step.scope.moment.log_ms(), step.scope.state().user);
     match (waiting, step.caller()) {
         (Waiting::Block(_), Some(caller)) => claim.client = Some(make_ready(step.scope, caller)),
@@ -115,26 +117,38 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (session, may_wait) = (claim.session, !matches!(waiting, Waiting::None));
     match (Locks::with(step.scope, |locks| locks.grants().acquire(&mut claim, may_wait))?, waiting)
     {
-        (Acquired::Token(token), _) if claim.has_longest_hold => {
-            step.reply.array(2);
+        (Acquired::Token(token), _) if claim.has_longest_hold || !keys.is_empty() => {
+            step.reply.array(2 + usize::from(!keys.is_empty()));
             step.reply.integer(token.cast_signed());
             step.reply.integer(claim.since_ms.cast_signed());
+            if !keys.is_empty() {
+                let keys = if step.reply.is_for_nobody() { &[] } else { &keys[..] };
+                grant_values::read(step.scope, step.scope.state().user, keys).write(step.reply);
+            }
         }
         (Acquired::Token(token), _) => step.reply.integer(token.cast_signed()),
         (Acquired::Waits(number), Waiting::Block(ms)) => {
             return step.block(Wait::for_grant(number, session, ms));
         }
-        (Acquired::Waits(_), _) => step.reply.simple("QUEUED"),
+        (Acquired::Waits(_), _) => {
+            if let Some(session) = session.filter(|_| !keys.is_empty()) {
+                let (db, events) = (step.scope.db, &mut step.scope.state_mut().events);
+                events.note_grant_keys(session, &claim.owner, || {
+                    grant_values::keys_to_keep(db, &keys)
+                });
+            }
+            step.reply.simple("QUEUED");
+        }
         (Acquired::Nothing, _) => step.reply.null(),
     }
     Ok(())
 }
 
-/// A holder renews its lock by repeating its request, unless that has a longest hold.
+/// A holder renews its lock by repeating its request, unless that has `HOLD` or `READ`.
 fn renewal_by_repeat(request: Request<'_>) -> Renewal {
     match parse_claim(Args::new(request, 1), false) {
-        Ok((_, Waiting::Block(_))) => Renewal::OrWait,
-        Ok((_, Waiting::None | Waiting::Queue(_))) => Renewal::Possible,
+        Ok((_, Waiting::Block(_), _)) => Renewal::OrWait,
+        Ok((_, Waiting::None | Waiting::Queue(_), _)) => Renewal::Possible,
         Err(_) => Renewal::Never,
     }
 }
@@ -143,11 +157,11 @@ const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds]
                      [SHARED | PERMITS count] [BLOCK milliseconds | QUEUE milliseconds] [NOTIFY \
                      channel] [ALSO name ...]";
 
-/// `has_hold` tells whether the option `HOLD` exists.
-fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> {
+/// Also returns the keys to read. `has_protocol` tells whether `HOLD` and `READ` exist.
+fn parse_claim(mut args: Args<'_>, has_protocol: bool) -> Outcome<(Claim, Waiting, Vec<&[u8]>)> {
     let (mut names, owner) = (SmallVec::from_buf([args.next()?]), args.next()?);
     let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);
-    let (mut waiting, mut hold_ms) = (None, None);
+    let (mut waiting, mut hold_ms, mut keys) = (None, None, Vec::new());
     let timeout =
         |args: &mut Args<'_>| parse_milliseconds(args.next()?).map(|it| it.min(LOCK_TTL_MS_MAX));
     while !args.is_empty() {
@@ -167,7 +181,11 @@ fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> 
             () if args.takes("QUEUE") => {
                 waiting.replace(Waiting::Queue(timeout(&mut args)?)).is_some()
             }
-            () if has_hold && args.takes("HOLD") => {
+            () if has_protocol && args.takes("READ") => {
+                keys.push(args.next()?);
+                false
+            }
+            () if has_protocol && args.takes("HOLD") => {
                 hold_ms.replace(parse_ttl(args.next()?)?).is_some()
             }
             () if args.takes("NOTIFY") => channel.replace(args.next()?).is_some(),
@@ -184,6 +202,12 @@ fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> 
     let blocks = matches!(waiting, Some(Waiting::Block(_)));
     if hold_ms.is_some() && (session.is_none() || ttl_ms.is_some() || blocks) {
         return refuse("ERR HOLD needs SESSION, and cannot be combined with PX or BLOCK");
+    }
+    if !keys.is_empty() {
+        if session.is_none() || blocks {
+            return refuse("ERR READ needs SESSION, and cannot be combined with BLOCK");
+        }
+        grant_values::check_keys(&keys)?;
     }
     check_request(&names, owner, channel, ttl_ms.is_some() || session.is_some())?;
     names.sort_unstable();
@@ -202,7 +226,7 @@ fn parse_claim(mut args: Args<'_>, has_hold: bool) -> Outcome<(Claim, Waiting)> 
         user: User::ANONYMOUS,
         has_longest_hold: hold_ms.is_some(),
     };
-    Ok((claim, waiting.unwrap_or(Waiting::None)))
+    Ok((claim, waiting.unwrap_or(Waiting::None), keys))
 }
 
 /// Checks the arguments of `LOCK.ACQUIRE` against their limits.
@@ -373,7 +397,7 @@ pub(crate) fn require_token(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// The name of the lock for which a request would wait.
 pub(crate) fn awaited_name<'r>(spec: &CommandSpec, request: Request<'r>) -> Option<&'r [u8]> {
     let name = request.arg(1).filter(|_| spec.routing.target == Some(LockTarget::Claim))?;
-    let (_, waiting) = parse_claim(Args::new(request, 1), true).ok()?;
+    let (_, waiting, _) = parse_claim(Args::new(request, 1), true).ok()?;
     (!matches!(waiting, Waiting::None)).then_some(name)
 }
 
