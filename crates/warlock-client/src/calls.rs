@@ -53,7 +53,7 @@ impl Calls {
         deadline: Instant,
     ) -> Result<Value, Error> {
         // No other call has to come first.
-        let arguments = Command::new("0").args(command.words());
+        let arguments = Command::new("0").append(command);
         match self.send(client, "SESSION.CALL", &arguments, deadline).await?.pop() {
             Some(Value::Error(text)) => Err(Error::Server(text)),
             reply => Ok(reply.unwrap_or(Value::Null)),
@@ -74,8 +74,8 @@ impl Calls {
         })?;
         let mut pending = Pending { calls: self, client, serial, is_unknown: true };
         let command = || {
-            let numbers = [self.session.0, serial, self.lowest()].map(|it| it.to_string());
-            Cow::Owned(vec![Command::new(name).args(numbers).args(arguments.words())])
+            let command = Command::new(name).number(self.session.0).number(serial);
+            Cow::Owned(vec![command.number(self.lowest()).append(arguments)])
         };
         let (mut was_unknown, pause) = (false, client.options().backoff_min);
         let error = loop {
@@ -108,7 +108,7 @@ impl Calls {
     /// The renewal of the session, which also lets the cluster drop the replies that have arrived.
     pub(crate) fn renewal(&self) -> Command {
         let renew = Command::new("SESSION.RENEW").arg(self.session.to_string());
-        renew.arg("LOWEST").arg(self.lowest().to_string())
+        renew.arg("LOWEST").number(self.lowest())
     }
 
     /// Records that the session must not be renewed any more.
@@ -168,6 +168,11 @@ impl Unsettled {
             self.sessions().retain(|it| !it.is_settled());
         }
         Ok(())
+    }
+
+    /// Whether no such call can take effect.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sessions().is_empty()
     }
 
     fn sessions(&self) -> MutexGuard<'_, Vec<Arc<Calls>>> {

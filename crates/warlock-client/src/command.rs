@@ -1,6 +1,6 @@
 //! The public face of the command builder in `warlock-resp`.
 
-use std::fmt;
+use core::fmt;
 
 /// One command: a name and arguments of any bytes.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,6 +25,16 @@ impl Command {
         Self(self.0.args(arguments))
     }
 
+    /// Adds all words of another command, its name included.
+    pub(crate) fn append(self, other: &Self) -> Self {
+        Self(self.0.append(&other.0))
+    }
+
+    /// Adds a number in decimal.
+    pub(crate) fn number(self, number: u64) -> Self {
+        self.arg(number.format_into(&mut fmt::NumBuffer::new()))
+    }
+
     /// The name, as given.
     #[must_use]
     pub fn name(&self) -> &[u8] {
@@ -40,8 +50,13 @@ impl Command {
     }
 
     /// The name and the arguments.
-    pub(crate) fn words(&self) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn words(&self) -> impl ExactSizeIterator<Item = &[u8]> {
         self.0.words()
+    }
+
+    /// An upper bound of the bytes that [`Self::encode`] appends.
+    pub(crate) const fn encoded_length_max(&self) -> usize {
+        self.0.encoded_length_max()
     }
 
     /// Appends the command as it goes over the wire.

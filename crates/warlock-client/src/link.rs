@@ -95,7 +95,7 @@ impl Link {
         commands: &[Command],
         deadline: Instant,
     ) -> Vec<Result<Value, Error>> {
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(commands.iter().map(Command::encoded_length_max).sum());
         let encode_one = |command: &Command| {
             command.encode(&mut bytes);
             bytes.len()
@@ -213,11 +213,9 @@ impl Driver {
             if draining && wanted.is_none() {
                 return End::Lost("the client was dropped".to_owned());
             }
+            // Output is limited, and replies end with the calls, so no branch starves a later one.
             tokio::select! {
-                call = queue.recv(), if room && !draining => match call {
-                    Some(call) => self.take(call, queue),
-                    None => draining = true,
-                },
+                biased;
                 result = write_some(&mut writer, &self.output), if has_output => match result {
                     Ok(length) => {
                         is_flushed = !self.is_tls || self.output.is_empty();
@@ -228,6 +226,10 @@ impl Driver {
                         self.written += if self.is_tls { self.output.len() } else { 0 };
                         return End::Lost(error.to_string());
                     }
+                },
+                call = queue.recv(), if room && !draining => match call {
+                    Some(call) => self.take(call, queue),
+                    None => draining = true,
                 },
                 result = read_some(&mut reader, &mut self.input) => {
                     if let Err(error) = result {

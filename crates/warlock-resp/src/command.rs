@@ -44,6 +44,14 @@ impl Command {
         arguments.into_iter().fold(self, Self::arg)
     }
 
+    /// Adds all words of another command, its name included.
+    #[must_use]
+    pub fn append(mut self, other: &Self) -> Self {
+        self.encoded.extend_from_slice(&other.encoded);
+        self.count += other.count;
+        self
+    }
+
     /// Adds a number in decimal.
     #[must_use]
     pub fn number(self, number: impl fmt::Display) -> Self {

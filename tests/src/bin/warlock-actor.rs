@@ -22,6 +22,7 @@ struct Settings {
     max_hold: Option<Duration>,
     discover: Option<bool>,
     is_shared: bool,
+    reads: bool,
     permits: Option<u32>,
 }
 
@@ -46,6 +47,7 @@ impl Settings {
             max_hold: seconds("max_hold"),
             discover: json["discover"].as_bool(),
             is_shared: json["shared"] == true,
+            reads: json["reads"] == true,
             permits: json["permits"].as_u64().and_then(|it| it.try_into().ok()),
         })
     }
@@ -59,6 +61,7 @@ impl Settings {
     fn lock(&self, session: &Session) -> Lock {
         let lock = self.max_hold.into_iter().fold(session.lock(&self.name), Lock::max_hold);
         let lock = self.permits.into_iter().fold(lock, Lock::permits);
+        let lock = if self.reads { lock.reads(&self.name) } else { lock };
         if self.is_shared { lock.shared() } else { lock }
     }
 }

@@ -15,7 +15,7 @@ use crate::clock::{self, LOOK_EVERY};
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::reply::FromValue;
-use crate::session::{End, Grant};
+use crate::session::{End, Grant, GrantValues};
 
 /// A lock that is held, and knows how long it may be relied on.
 ///
@@ -127,7 +127,7 @@ impl Guard {
         if self.client().is_read(command).await? {
             return self.read(command).await;
         }
-        self.conclude(self.client().call(&self.guarded(command)?).await).await
+        self.conclude(self.client().call(&self.guarded_write(command)?).await).await
     }
 
     /// As [`query`](Self::query), and repeated until its outcome is known, as by
@@ -141,7 +141,7 @@ impl Guard {
         if client.is_read(command).await? {
             return self.read(command).await;
         }
-        let guarded = self.guarded(command)?;
+        let guarded = self.guarded_write(command)?;
         let reply = self.request.core.calls.call(client, &guarded, client.deadline()).await;
         self.conclude(reply).await
     }
@@ -162,6 +162,20 @@ impl Guard {
         self.require_held()?;
         client.unsettled().settle(client, deadline).await?;
         self.conclude(client.repeat_until(&self.guarded(command)?, deadline).await.result).await
+    }
+
+    /// Removes the reply to `command` from the values that came with the grant, if it is there.
+    pub(super) fn take_value(&self, command: &Command) -> Option<Value> {
+        let mut arguments = command.words().skip(1);
+        let is_get = self.request.wants_values && command.starts_with(&["GET"]);
+        let key = arguments.next().filter(|_| is_get && arguments.next().is_none())?;
+        let mut value = None;
+        self.request.status.send_if_modified(|status| {
+            let is_own = status.grant().is_some_and(|grant| grant.token == self.token);
+            value = status.values.take(key).filter(|_| is_own);
+            false
+        });
+        value
     }
 
     pub(super) fn client(&self) -> &Client {
@@ -235,7 +249,13 @@ impl Guard {
 
     fn guarded(&self, command: &Command) -> Result<Command, Error> {
         self.require_held()?;
-        Ok(self.command("LOCK.GUARD").args(command.words()))
+        Ok(self.command("LOCK.GUARD").append(command))
+    }
+
+    /// The write may change any value that came with the grant.
+    fn guarded_write(&self, command: &Command) -> Result<Command, Error> {
+        self.request.status.send_modify(|status| status.values = GrantValues::default());
+        self.guarded(command)
     }
 
     fn release_command(&self) -> Command {
@@ -244,7 +264,7 @@ impl Guard {
     }
 
     fn command(&self, name: &str) -> Command {
-        Command::new(name).arg(&self.request.name).arg(self.token.to_string())
+        Command::new(name).arg(&self.request.name).number(self.token.0)
     }
 }
 

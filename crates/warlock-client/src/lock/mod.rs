@@ -32,6 +32,7 @@ pub struct Lock {
     session: Session,
     name: Vec<u8>,
     others: Vec<Vec<u8>>,
+    reads: Vec<Vec<u8>>,
     mode: Mode,
     label: String,
     max_hold: Option<Duration>,
@@ -54,7 +55,7 @@ impl Session {
 impl Lock {
     pub(crate) fn new(session: Session, name: &[u8], label: String) -> Self {
         let (name, others, mode) = (name.to_vec(), Vec::new(), Mode::Exclusive);
-        Self { session, name, others, mode, label, max_hold: None }
+        Self { session, name, others, reads: Vec::new(), mode, label, max_hold: None }
     }
 
     /// Shares the lock with any number of other shared holders, as a read lock.
@@ -70,6 +71,14 @@ impl Lock {
     /// Also locks `name`. All names are granted together, under one token and without deadlock.
     pub fn also(mut self, name: impl AsRef<[u8]>) -> Self {
         self.others.push(name.as_ref().to_vec());
+        self
+    }
+
+    /// Names a key that the [section](Guard::section) will read, of at most 16. Its value comes
+    /// with the grant, so that the first `GET` of it needs no round trip. That `GET` returns the
+    /// value at the time of the grant, unless the guard has written since.
+    pub fn reads(mut self, key: impl AsRef<[u8]>) -> Self {
+        self.reads.push(key.as_ref().to_vec());
         self
     }
 
@@ -179,18 +188,22 @@ impl Lock {
 
     /// `LOCK.ACQUIRE`. With a `queue` time of zero, the request waits without a limit.
     fn command(&self, request: &Request, queue: Option<Duration>) -> Command {
-        let milliseconds = |time: Duration| time.as_nanos().div_ceil(1_000_000).to_string();
+        let milliseconds =
+            |time: Duration| u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
         let command = Command::new("LOCK.ACQUIRE").arg(&self.name).arg(&request.owner);
-        let mut command = command.arg("SESSION").arg(request.core.id.to_string());
+        let mut command = command.arg("SESSION").number(request.core.id.0);
         command = match self.mode {
             Mode::Exclusive => command,
             Mode::Shared => command.arg("SHARED"),
-            Mode::Permits(count) => command.arg("PERMITS").arg(count.to_string()),
+            Mode::Permits(count) => command.arg("PERMITS").number(count.into()),
         };
         for (option, time) in [("QUEUE", queue), ("HOLD", self.max_hold)] {
             if let Some(time) = time {
-                command = command.arg(option).arg(milliseconds(time));
+                command = command.arg(option).number(milliseconds(time));
             }
+        }
+        if request.wants_values {
+            command = self.reads.iter().fold(command, |command, key| command.arg("READ").arg(key));
         }
         command.args((!self.others.is_empty()).then_some("ALSO")).args(&self.others)
     }

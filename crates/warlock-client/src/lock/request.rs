@@ -15,7 +15,7 @@ use crate::command::Command;
 use crate::error::Error;
 use crate::limits::TIME_LIMIT_MAX;
 use crate::reply::FromValue;
-use crate::session::{Core, Grant, Session, Status};
+use crate::session::{Core, Grant, GrantValues, Session, Status};
 
 /// The time that the cluster always has for an answer, so that a request outlasts a failover.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,6 +46,8 @@ pub(super) struct Request {
     pub(super) release: Option<Command>,
     /// Whether the cluster has answered that it has nothing of this owner.
     pub(super) is_settled: bool,
+    /// Whether the grant is to bring the values of the lock's keys.
+    pub(super) wants_values: bool,
     /// Whether the reply to an attempt is outstanding.
     is_in_flight: bool,
 }
@@ -83,7 +85,20 @@ impl Request {
         let status = core.stream.requests.register(&owner);
         let (session, name) = (lock.session.clone(), lock.name.clone());
         let (token, release, is_settled, is_in_flight) = (None, None, true, false);
-        Self { session, core, name, owner, status, token, release, is_settled, is_in_flight }
+        // A call with an unknown outcome could still change a value after the grant.
+        let wants_values = !lock.reads.is_empty() && core.client.unsettled().is_empty();
+        Self {
+            session,
+            core,
+            name,
+            owner,
+            status,
+            token,
+            release,
+            is_settled,
+            wants_values,
+            is_in_flight,
+        }
     }
 
     /// Waits for a grant. `None` if the lock is busy, and [`Error::Lost`] if the session is.
@@ -104,6 +119,7 @@ impl Request {
                 Ok(Value::Null) if self.is_settled => return Ok(None),
                 Ok(Value::Null) => return self.cancel().await,
                 Ok(Value::Simple(_queued)) => {
+                    let _waiter = Arc::clone(&self.core.waiters);
                     let changed = status.wait_for(|it| it.must_repeat || it.grant().is_some());
                     tokio::select! {
                         biased;
@@ -115,8 +131,8 @@ impl Request {
                     }
                 }
                 Ok(reply) => {
-                    let grant = read_grant(reply)?;
-                    self.status.send_modify(|status| status.enter_grant(grant));
+                    let (grant, values) = read_grant(reply)?;
+                    self.status.send_modify(|status| status.enter_grant(grant, values));
                 }
                 // The cluster takes a request for a late duplicate with `TRYAGAIN`.
                 Err(error) if error.is_passing() || error.code() == Some("TRYAGAIN") => {
@@ -145,7 +161,7 @@ impl Request {
         let was_settled = std::mem::replace(&mut self.is_settled, false);
         self.is_in_flight = true;
         let deadline = wait.deadline(&self.core.client);
-        let client = self.core.client.with_node_timeout((deadline - Instant::now()) / 2);
+        let client = self.core.requester().with_node_timeout((deadline - Instant::now()) / 2);
         let command = || Cow::Owned(vec![lock.command(self, wait.queue_time())]);
         let repeated = client.repeat_batch(&command, deadline).await;
         self.is_in_flight = false;
@@ -206,11 +222,13 @@ async fn reach(time: Option<Instant>) {
     }
 }
 
-/// A request with a longest hold also gets the time of its grant.
-fn read_grant(reply: Value) -> Result<Grant, Error> {
-    let (token, time) = match matches!(reply, Value::Array(_)) {
-        true => FromValue::from_value(reply)?,
-        false => (Token::from_value(reply)?, 0),
+/// A request with `HOLD` or `READ` also gets the time of its grant, and the latter its values.
+fn read_grant(reply: Value) -> Result<(Grant, GrantValues), Error> {
+    let Value::Array(parts) = reply else {
+        let grant = Grant { token: Token::from_value(reply)?, time: Duration::ZERO };
+        return Ok((grant, GrantValues::default()));
     };
-    Ok(Grant { token, time: Duration::from_millis(time) })
+    let mut parts = parts.into_iter();
+    let mut next = || parts.next().unwrap_or(Value::Null);
+    Ok((Grant::read(next(), next())?, GrantValues::read(next())))
 }

@@ -76,11 +76,11 @@ impl Guard {
     /// Executes the writes and the release with `LOCK.COMMIT`, and returns the writes' replies.
     async fn commit(mut self, writes: &[Command], reads: &[Command]) -> Result<Vec<Value>, Error> {
         self.require_held()?;
-        let mut arguments = Command::new(&self.request.name).arg(self.token().to_string());
+        let mut arguments = Command::new(&self.request.name).number(self.token().0);
         for (kind, commands) in [("WRITE", writes), ("READ", reads)] {
             for command in commands {
-                let count = command.words().count().to_string();
-                arguments = arguments.arg(kind).arg(count).args(command.words());
+                let count = command.words().len() as u64;
+                arguments = arguments.arg(kind).number(count).append(command);
             }
         }
         let (core, client) = (&self.request.core, self.client());
@@ -129,7 +129,10 @@ impl Section {
         if matches!(self.guard.mode, Mode::Permits(2..)) {
             self.reads.push(command.clone());
         }
-        self.guard.read(command).await
+        match self.guard.take_value(command) {
+            Some(value) => T::from_value(value),
+            None => self.guard.read(command).await,
+        }
     }
 
     /// Collects a command for the commit. Under a shared lock, the section then fails with
@@ -140,7 +143,7 @@ impl Section {
 
     async fn misses_write(&mut self, read: &Command) -> Result<bool, Error> {
         let commands = self.writes[self.resolved..].iter().chain([read]);
-        let questions = commands.map(|it| Command::new("LOCK.GETKEYS").args(it.words()));
+        let questions = commands.map(|it| Command::new("LOCK.GETKEYS").append(it));
         let replies = self.guard.client().read(&Vec::from_iter(questions), Duration::ZERO).await;
         let mut all: Vec<Keys> = Vec::from_value(Value::Array(replies?))?;
         let read = all.pop().flatten();

@@ -37,6 +37,11 @@ pub(crate) struct Core {
     pub(super) ttl: Duration,
     /// The application's connection, on which tasks send lock requests and calls themselves.
     pub(crate) client: Client,
+    /// The connection for lock requests while others wait. The cluster answers a request that only
+    /// queues together with the next release, and the holder's reads must not wait behind it.
+    queuer: Client,
+    /// Each request that waits in a queue has a clone.
+    pub(crate) waiters: Arc<()>,
     /// The connection of the stream and the renewals. Only the keeper's thread uses it.
     renewer: Client,
     pub(crate) stream: Arc<Stream>,
@@ -64,11 +69,13 @@ impl Core {
         let keeper = keeper.map_err(|it| Error::Refused(format!("cannot start a thread: {it}")))?;
         let (id, sent) = client.open_session(ttl, &label(&client), deadline).await?;
         let stream = Arc::new(Stream::new(id, Lease::until(sent + usable(ttl))));
-        let (task, renewed, owners, is_closing) = Default::default();
+        let (task, renewed, owners, is_closing, waiters) = Default::default();
         let (renewer, calls) = (client.subscribing(stream.clone()), Calls::new(id));
         let core = Self {
             id,
             ttl,
+            queuer: client.apart(),
+            waiters,
             client,
             renewer,
             stream,
@@ -92,6 +99,11 @@ impl Core {
 
     pub(crate) fn lease(&self) -> &Lease {
         &self.stream.lease
+    }
+
+    /// The client that sends the next lock request.
+    pub(crate) fn requester(&self) -> &Client {
+        if Arc::strong_count(&self.waiters) > 1 { &self.queuer } else { &self.client }
     }
 
     /// An owner that no other request has had, or will have.
@@ -229,7 +241,8 @@ impl Core {
                     // One slow renewal is a failover. Two in a row are distance.
                     let took = clock::now().saturating_sub(began);
                     let usual = (took.min(took_before) * 2).min(self.ttl / RENEWAL_PARTS);
-                    [&self.renewer, &self.client].iter().for_each(|it| it.note_usual(usual));
+                    let clients = [&self.renewer, &self.client, &self.queuer];
+                    clients.iter().for_each(|it| it.note_usual(usual));
                     took_before = took;
                 }
                 Err(error) => {

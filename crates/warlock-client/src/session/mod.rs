@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub(crate) use self::core::Core;
-pub(crate) use self::requests::{End, Grant, Status};
+pub(crate) use self::requests::{End, Grant, GrantValues, Status};
 use crate::claims::SessionId;
 use crate::client::Client;
 use crate::error::{Error, Loss};

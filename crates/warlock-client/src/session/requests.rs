@@ -8,9 +8,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
+use warlock_resp::Value;
 
 use crate::claims::Token;
-use crate::error::Loss;
+use crate::error::{Error, Loss};
+use crate::reply::FromValue as _;
 
 /// The requests that the application waits for or holds, by their owners.
 #[derive(Default)]
@@ -34,6 +36,10 @@ pub(crate) struct Grant {
     pub(crate) time: Duration,
 }
 
+/// The keys that came with a grant, each followed by its value.
+#[derive(Default, Debug)]
+pub(crate) struct GrantValues(Vec<Value>);
+
 /// The end of all grants of an owner up to a token.
 #[derive(Clone, Debug)]
 pub(crate) struct End {
@@ -47,11 +53,33 @@ pub(crate) struct End {
 #[derive(Default, Debug)]
 pub(crate) struct Status {
     granted: Option<Grant>,
+    /// The values of that grant that have not been read.
+    pub(crate) values: GrantValues,
     ended: Option<End>,
     /// The request may have left the queue, so a waiter must repeat it.
     pub(crate) must_repeat: bool,
     /// The user lacks the right to release or to cancel it.
     pub(super) is_stuck: bool,
+}
+
+impl Grant {
+    pub(crate) fn read(token: Value, time: Value) -> Result<Self, Error> {
+        let time = Duration::from_millis(u64::from_value(time)?);
+        Ok(Self { token: Token::from_value(token)?, time })
+    }
+}
+
+impl GrantValues {
+    pub(crate) fn read(values: Value) -> Self {
+        if let Value::Array(values) = values { Self(values) } else { Self::default() }
+    }
+
+    /// Removes the value of a key.
+    pub(crate) fn take(&mut self, key: &[u8]) -> Option<Value> {
+        let is_named = |pair: &[Value; 2]| matches!(&pair[0], Value::Bulk(name) if **name == *key);
+        let index = self.0.as_chunks().0.iter().position(is_named)?;
+        self.0.drain(2 * index..2 * index + 2).next_back()
+    }
 }
 
 impl Requests {
@@ -71,10 +99,10 @@ impl Requests {
         }
     }
 
-    pub(super) fn granted(&self, owner: &str, grant: Grant) {
+    pub(super) fn granted(&self, owner: &str, grant: Grant, values: GrantValues) {
         let mut table = self.table();
         match table.known.get(owner) {
-            Some(status) => status.send_modify(|status| status.enter_grant(grant)),
+            Some(status) => status.send_modify(|status| status.enter_grant(grant, values)),
             None => self.add_stray(&mut table, owner),
         }
     }
@@ -100,7 +128,7 @@ impl Requests {
             status.send_modify(|status| {
                 status.must_repeat |= !is_listed;
                 status.enter_end(End { token, loss: Loss::Revoked, cause: String::new() });
-                grant.into_iter().for_each(|grant| status.enter_grant(grant));
+                grant.into_iter().for_each(|it| status.enter_grant(it, GrantValues::default()));
             });
         }
         for owner in listed.keys() {
@@ -134,7 +162,11 @@ impl Requests {
 }
 
 impl Status {
-    pub(crate) fn enter_grant(&mut self, grant: Grant) {
+    pub(crate) fn enter_grant(&mut self, grant: Grant, values: GrantValues) {
+        // A grant may be reported twice, and its holder may have written in between.
+        if self.granted.is_none_or(|known| known.token < grant.token) {
+            self.values = values;
+        }
         self.granted = self.granted.max(Some(grant));
     }
 
@@ -161,7 +193,7 @@ impl Status {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, End, Grant, HashMap, Loss, Requests, Token};
+    use super::{Duration, End, Grant, GrantValues, HashMap, Loss, Requests, Token};
 
     const fn grant(token: u64) -> Grant {
         Grant { token: Token(token), time: Duration::ZERO }
@@ -173,10 +205,10 @@ mod tests {
         let status = requests.register("me");
         let forced = End { token: Token(7), loss: Loss::Revoked, cause: "forced".to_owned() };
         requests.ended("me", Some(forced));
-        requests.granted("me", grant(7));
+        requests.granted("me", grant(7), GrantValues::default());
         requests.snapshot(Token(8), &HashMap::new());
         assert_eq!(status.borrow().end(Token(7)).unwrap().cause, "forced");
-        requests.granted("me", grant(9));
+        requests.granted("me", grant(9), GrantValues::default());
         assert_eq!(status.borrow().grant(), Some(grant(9)));
     }
 
@@ -186,7 +218,7 @@ mod tests {
             let requests = Requests::default();
             let status = requests.register("me");
             requests.snapshot(Token(7), &HashMap::new());
-            status.send_modify(|status| status.enter_grant(grant(token)));
+            status.send_modify(|status| status.enter_grant(grant(token), GrantValues::default()));
             assert_eq!(status.borrow().grant().is_some(), is_held);
         }
     }

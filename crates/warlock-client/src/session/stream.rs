@@ -2,19 +2,21 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use tokio::sync::Notify;
 use warlock_resp::Value;
 use warlock_resp::text::escape;
 
 use super::lease::Lease;
-use super::requests::{End, Grant, Requests};
+use super::requests::{End, Grant, GrantValues, Requests};
 use crate::claims::{SessionId, Token};
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::reply::{Fields, FromValue, mismatch};
 use crate::subscriber::Subscriber;
+
+/// The elements of every event. A grant may have its values behind them.
+const EVENT_PARTS: usize = 9;
 
 /// What the cluster has told about a session.
 pub(crate) struct Stream {
@@ -46,22 +48,27 @@ impl Stream {
         let mut listed = HashMap::new();
         for request in fields.take::<Vec<Vec<Value>>>("requests")? {
             let [owner, token, time] = request.try_into().map_err(|_| mismatch("a request"))?;
-            let grant = Some(grant(token, time)?).filter(|grant| grant.token != Token(0));
+            let grant = Some(Grant::read(token, time)?).filter(|grant| grant.token != Token(0));
             listed.insert(text(owner)?, grant);
         }
         self.requests.snapshot(fields.take("last-token")?, &listed);
         Ok(())
     }
 
-    fn read_event(&self, parts: Vec<Value>) -> Result<(), Error> {
+    fn read_event(&self, mut parts: Vec<Value>) -> Result<(), Error> {
+        let values = parts.drain(EVENT_PARTS.min(parts.len())..).next();
         let [kind, id, event, owner, token, time, cause, by, reason] =
             parts.try_into().map_err(|_| mismatch("an event of a session"))?;
         if text(kind)? != "session" || SessionId::from_value(id)? != self.id {
             return Ok(());
         }
-        let (owner, grant, cause) = (text(owner)?, grant(token, time)?, text(cause)?);
+        let (owner, grant, cause) = (text(owner)?, Grant::read(token, time)?, text(cause)?);
         match text(event)?.as_str() {
-            "granted" => self.requests.granted(&owner, grant),
+            "granted" => self.requests.granted(
+                &owner,
+                grant,
+                values.map(GrantValues::read).unwrap_or_default(),
+            ),
             "withdrawn" => self.requests.ended(&owner, None),
             "ended" => {
                 let (loss, cause) = describe(&cause, &text(by)?, &text(reason)?);
@@ -100,13 +107,8 @@ impl Subscriber for Stream {
     }
 }
 
-fn grant(token: Value, time: Value) -> Result<Grant, Error> {
-    let time = Duration::from_millis(u64::from_value(time)?);
-    Ok(Grant { token: Token::from_value(token)?, time })
-}
-
 fn text(value: Value) -> Result<String, Error> {
-    Ok(String::from_utf8_lossy(&Vec::<u8>::from_value(value)?).into_owned())
+    Vec::<u8>::from_value(value).map(String::from_utf8_lossy_owned)
 }
 
 /// The loss that the cause of an event stands for, and a text for people.

@@ -81,6 +81,33 @@ fn a_user_with_one_address_counts_once_and_sees_each_change_through_a_kill_of_th
 }
 
 #[test]
+fn a_value_of_a_grant_is_not_used_after_a_guarded_write_or_a_loss() {
+    let cluster = Cluster::start();
+    let (client, get) = (Client::new(options(&cluster, 1)), command("GET n"));
+    run(async {
+        send(&client, "SET n 1").await;
+        let lock = client.session(PATIENCE).await.unwrap().lock("l").reads("n");
+        let twice = async |section: &mut Section| {
+            send(&client, "SET n 2").await;
+            Ok::<[u64; 2], Error>([section.read(&get).await?, section.read(&get).await?])
+        };
+        assert_eq!(lock.wait().await.unwrap().section(twice).await, Ok([1, 2]));
+        let after_write = async |section: &mut Section| {
+            section.guard().query_once::<()>(&command("SET n 3")).await?;
+            section.read::<u64>(&get).await
+        };
+        assert_eq!(lock.wait().await.unwrap().section(after_write).await, Ok(3));
+        let after_loss = async |section: &mut Section| {
+            send(&client, "LOCK.FORCE l test").await;
+            let loss = section.guard().lost().await;
+            assert_eq!(section.read::<u64>(&get).await, Err(Error::Lost(loss)));
+            Ok::<_, Error>(())
+        };
+        assert!(lock.wait().await.unwrap().section(after_loss).await.is_err());
+    });
+}
+
+#[test]
 fn a_watch_says_when_it_cannot_tell_the_changes_and_gives_the_state() {
     let cluster = Cluster::start();
     let client = Client::new(options(&cluster, 1));
