@@ -55,7 +55,7 @@ install_python() {
 }
 
 install_node() {
-    local pins=(ioredis@6.2.0 redis@6.4.0 bullmq@6.9.14 connect-redis@11.0.0)
+    local pins=(ioredis@6.2.0 redis-parser@3.0.0 redis@6.4.0 bullmq@6.9.14 connect-redis@11.0.0)
     pins+=(express-session@1.19.0 rate-limiter-flexible@11.10.0 redlock@4.2.0)
     if cmp --silent <(echo "${pins[*]}") "$place/node_modules/pins"; then return; fi
     echo "libraries: installing those for Node"

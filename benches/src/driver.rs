@@ -23,6 +23,21 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Driver {
     child: Child,
     lines: BufReader<UnixStream>,
+    tasks: Tasks,
+}
+
+/// The tasks of a driver.
+#[derive(Clone, Copy, Debug)]
+pub struct Tasks {
+    /// How many run at once.
+    pub count: usize,
+    /// How many locks they are spread over. Each lock has a counter.
+    pub locks: usize,
+}
+
+impl Tasks {
+    /// A single task.
+    pub const ONE: Self = Self { count: 1, locks: 1 };
 }
 
 /// What a driver did in one run.
@@ -30,35 +45,51 @@ pub struct Driver {
 pub struct Run {
     /// All its sections.
     pub sections: f64,
-    /// Sections per second while all clients took part.
+    /// Sections per second while all tasks took part.
     pub rate: f64,
-    /// Processor microseconds of the driver per section.
-    pub client_us: f64,
+    /// The CPU time of the driver.
+    pub cpu: Duration,
 }
 
 impl Driver {
-    /// Starts `program`, and waits until its clients are ready.
+    /// Starts `program`, and waits until each task has run one section.
     pub fn start(
         mut program: Command,
         way: &str,
         address: SocketAddr,
-        clients: usize,
+        tasks: Tasks,
     ) -> Result<Self> {
         let (ours, theirs) = UnixStream::pair()?;
         ours.set_read_timeout(Some(PATIENCE))?;
-        program.args([way, &address.to_string(), &clients.to_string()]);
+        program.args([way, &address.to_string()]);
+        program.args([tasks.count, tasks.locks].map(|it| it.to_string()));
         program.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
         let child = program.spawn().context(program.get_program().display())?;
         // Its copies of the socket would hide the end of the driver.
         drop(program);
-        let mut driver = Self { child, lines: BufReader::new(ours) };
-        driver.begin(Duration::ZERO)?;
-        driver.finish()?;
+        let mut driver = Self { child, lines: BufReader::new(ours), tasks };
+        driver.run_for(Duration::ZERO)?;
         Ok(driver)
     }
 
-    /// One run. It fails unless `counter` has grown by exactly the sections that the driver
-    /// reports.
+    /// The id of the process.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// The keys that the tasks increment.
+    pub fn counters(&self) -> Vec<String> {
+        (0..self.tasks.locks).map(|index| format!("counter:{index}")).collect()
+    }
+
+    /// Runs sections for `length`, and at least one in each task. Returns their number.
+    pub fn run_for(&mut self, length: Duration) -> Result<u64> {
+        self.begin(length)?;
+        self.finish()
+    }
+
+    /// One run, which fails unless `counter`, the sum of all counters, has grown by exactly the
+    /// sections that the driver reports.
     ///
     /// The rate comes from the counter, and so omits the end too, in which waiters that poll leave
     /// the lock idle.
@@ -77,8 +108,7 @@ impl Driver {
             let message = format!("{sections} sections took the counter from {before} to {after}");
             return Err(Error::new(message));
         }
-        let sections = sections as f64;
-        Ok(Run { sections, rate, client_us: cpu.as_secs_f64() * 1e6 / sections })
+        Ok(Run { sections: sections as f64, rate, cpu })
     }
 
     fn begin(&mut self, length: Duration) -> Result<()> {
@@ -109,7 +139,7 @@ mod tests {
     fn start(script: &str) -> Result<Driver> {
         let mut program = Command::new("sh");
         program.args(["-c", script]);
-        Driver::start(program, "warlock", ([127, 0, 0, 1], 1).into(), 1)
+        Driver::start(program, "warlock", ([127, 0, 0, 1], 1).into(), Tasks::ONE)
     }
 
     #[test]

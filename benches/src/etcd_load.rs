@@ -196,25 +196,28 @@ impl EtcdSection {
     }
 
     /// Locks, reads, writes in a transaction if the lock is still held, and unlocks.
-    pub async fn run(&self) -> Result<()> {
-        let lock = LockRequest { name: "lock".into(), lease: self.lease };
+    pub async fn run(&self, lock: &str, counter: &str) -> Result<()> {
+        let lock = LockRequest { name: lock.to_owned().into(), lease: self.lease };
         let LockResponse { key, .. } = self.channel.call(LOCK, &lock).await?;
-        let value = (Self::read(&self.channel).await? + 1).to_string();
+        let read = RangeRequest { key: counter.to_owned().into(), ..RangeRequest::default() };
+        let value = (Self::sum(&self.channel, &read).await? + 1).to_string();
         let is_held =
             Compare { target: LEASE, key: key.clone(), lease: self.lease, ..Compare::default() };
-        put_if(&self.channel, is_held, "counter".into(), value.into()).await?;
+        put_if(&self.channel, is_held, read.key, value.into()).await?;
         self.channel.call::<Empty>(UNLOCK, &UnlockRequest { key }).await.map(drop)
     }
 
-    /// The value of the counter.
-    pub fn counter(address: SocketAddr) -> Result<u64> {
-        runtime()?.block_on(async { Self::read(&Channel::open(address).await?).await })
+    /// The sum of all counters.
+    pub fn total(address: SocketAddr) -> Result<u64> {
+        let (key, range_end) = ("counter:".into(), "counter;".into());
+        let all = RangeRequest { key, range_end, ..RangeRequest::default() };
+        runtime()?.block_on(async { Self::sum(&Channel::open(address).await?, &all).await })
     }
 
-    async fn read(channel: &Channel) -> Result<u64> {
-        let request = RangeRequest { key: "counter".into(), ..RangeRequest::default() };
-        let Some(found) = range(channel, &request).await?.kvs.pop() else { return Ok(0) };
-        String::from_utf8_lossy(&found.value).parse::<u64>().context("counter")
+    async fn sum(channel: &Channel, counters: &RangeRequest) -> Result<u64> {
+        let found = range(channel, counters).await?.kvs;
+        let values = found.iter().map(|it| String::from_utf8_lossy(&it.value));
+        values.map(|it| it.parse::<u64>().context("counter")).sum()
     }
 }
 

@@ -37,7 +37,7 @@ struct Arguments {
     /// Keep the results in the file of --json, and run only the cases that have none.
     #[arg(long, requires = "json")]
     resume: bool,
-    /// Exit with 1 when a bar is not met or could not be measured. `counts` alone always does.
+    /// Exit with 1 when a bar is not met or could not be measured. The cases of budgets always do.
     #[arg(long)]
     check: bool,
     /// Measure nothing: print the short table of a report saved with --json, or write its --page.
@@ -104,7 +104,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     if let Some(page) = arguments.page {
         write_page(&page, report.clone(), &only)?;
     }
-    let failed = (arguments.check || cases == [Case::Counts]) && !report.is_met();
+    let are_budgets = cases.iter().all(|it| matches!(it, Case::Counts | Case::SectionCalls));
+    let failed = (arguments.check || are_budgets) && !report.is_met();
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 

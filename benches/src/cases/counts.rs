@@ -177,11 +177,16 @@ impl Run<'_> {
     fn bars(&self, process: &str, counts: &Counts) -> Vec<Bar> {
         let bar = |&(what, count): &(&str, f64)| {
             let figure = format!("{}, {process}: {what}", self.load);
-            let floor = budget(&figure).map_or(Floor::None, |it| Floor::AtMost(it * TOLERANCE));
+            let floor = budgeted(&figure);
             Bar::measured("counts", figure, Unit::Count, floor, Spread::single(count))
         };
         counts.iter().map(bar).collect()
     }
+}
+
+/// The most that the count with this name may reach.
+pub(super) fn budgeted(figure: &str) -> Floor {
+    budget(figure).map_or(Floor::None, |it| Floor::AtMost(it * TOLERANCE))
 }
 
 fn budget(figure: &str) -> Option<f64> {
@@ -242,7 +247,8 @@ mod tests {
         for line in BUDGETS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (figure, _) = line.split_once(" = ").unwrap();
             assert!(budget(figure).is_some(), "{line}");
-            let mut loads = LOADS.iter().map(|it| it.0).chain([LOCK_LOAD, RENEWAL_LOAD, TICK_LOAD]);
+            let others = [LOCK_LOAD, RENEWAL_LOAD, TICK_LOAD, crate::cases::section::calls::LOAD];
+            let mut loads = LOADS.iter().map(|it| it.0).chain(others);
             assert!(loads.any(|load| figure.starts_with(load)), "{line}");
         }
     }

@@ -111,6 +111,10 @@ pub enum Case {
     Distance,
     /// For the manual: lock, read, write and release through the libraries.
     Section,
+    /// For the manual: the first section of a process, and one section a second.
+    SectionCold,
+    /// System calls of each library for a section, against budgets.
+    SectionCalls,
     /// For the manual: SET, GET, locks and BullMQ against Valkey.
     AgainstValkey,
     /// For the manual: locks and writes against Valkey with two replicas and WAIT.
@@ -195,6 +199,8 @@ impl Case {
             Self::Registry => "registry",
             Self::Distance => "distance",
             Self::Section => "section",
+            Self::SectionCold => "section-cold",
+            Self::SectionCalls => "section-calls",
             Self::AgainstValkey => "against-valkey",
             Self::AgainstReplicatedValkey => "against-replicated-valkey",
             Self::AgainstZookeeper => "against-zookeeper",

@@ -1,10 +1,13 @@
 //! The cases of the manual that compare Warlock with other systems that keep a write on two disks.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::{Case, Suite};
 use crate::Result;
-use crate::cases::{locks, section};
+use crate::cases::locks;
+use crate::pairs::Plan;
+use crate::report::Bar;
 use crate::slow_syncs::SlowSyncs;
 use crate::system::replicated::ReplicatedValkey;
 use crate::system::warlock::{Warlock, WarlockOptions};
@@ -27,10 +30,14 @@ fn writes() -> [(&'static str, Workload); 3] {
 }
 
 impl Suite {
-    pub(super) fn section(&mut self) -> Result<()> {
+    /// Runs one of the cases of the libraries.
+    pub(super) fn section(
+        &mut self,
+        measure: fn(&Path, &WarlockOptions, Plan) -> Result<Vec<Bar>>,
+    ) -> Result<()> {
         self.stop_shared();
         let options = WarlockOptions::new(self.settings.warlockd.clone());
-        self.bars.extend(section::measure(&self.settings.data_root, &options, self.settings.plan)?);
+        self.bars.extend(measure(&self.settings.data_root, &options, self.settings.plan)?);
         Ok(())
     }
 

@@ -1,0 +1,53 @@
+//! The system calls of each library for a section, against their budgets.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::LIBRARIES;
+use crate::Result;
+use crate::cases::counts::budgeted;
+use crate::driver::{Driver, Tasks};
+use crate::pairs::Plan;
+use crate::report::{Bar, Spread, Unit};
+use crate::system::System as _;
+use crate::system::warlock::{Warlock, WarlockOptions};
+use crate::trace::Trace;
+
+/// The name of the load in `benches/budgets.txt`.
+pub(crate) const LOAD: &str = "lone section";
+
+const RUN: Duration = Duration::from_millis(500);
+
+/// The fewest sections of a round, so that the calls for a line of input hardly count.
+const SECTIONS_MIN: u64 = 100;
+
+/// The cheapest round counts, because the others may include one-time work and timers.
+const ROUNDS: usize = 3;
+
+/// Counts the calls of all threads while one task runs sections.
+pub fn measure(root: &Path, options: &WarlockOptions, _: Plan) -> Result<Vec<Bar>> {
+    let mut warlock = Warlock::start(root, options)?;
+    let master = warlock.master()?;
+    let mut bars = Vec::new();
+    for library in &LIBRARIES {
+        let mut driver = library.start("warlock", warlock.nodes()[master].client, Tasks::ONE)?;
+        let rounds = Result::<Vec<_>>::from_iter((0..ROUNDS).map(|_| count(&mut driver, root)))?;
+        let (calls, commonest) =
+            rounds.into_iter().min_by(|a, b| a.0.total_cmp(&b.0)).unwrap_or_default();
+        let figure = format!("{LOAD}, {}: system calls", library.name);
+        let (floor, calls) = (budgeted(&figure), Spread::single(calls));
+        let bar = Bar::measured("section-calls", figure, Unit::Count, floor, calls);
+        bars.push(bar.on(warlock.description()).remark(commonest));
+    }
+    Ok(bars)
+}
+
+/// The calls for a section, and the names of the commonest.
+fn count(driver: &mut Driver, root: &Path) -> Result<(f64, String)> {
+    let (trace, mut sections) = (Trace::attach(driver.pid(), root)?, 0);
+    while sections < SECTIONS_MIN {
+        sections += driver.run_for(RUN)?;
+    }
+    let calls = trace.finish()?;
+    Ok((calls.total() as f64 / sections as f64, calls.top(sections)))
+}
