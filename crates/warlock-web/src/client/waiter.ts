@@ -156,7 +156,12 @@ export class Waiter {
       }
       if (sent.doubts > 0) locks.doubt(request);
       if (typeof reply === 'number') locks.grant(request, reply, 0);
-      if (Array.isArray(reply)) locks.grant(request, ...(reply as [number, number, Reply[]?]));
+      if (Array.isArray(reply)) {
+        const token = reply[0] as number;
+        locks.grant(request, token, reply[1] as number);
+        // The snapshot of a new stream may have told of the grant first, without its values.
+        if (request.token === token) request.values ??= reply[2] as Reply[] | undefined;
+      }
       if (reply !== 'QUEUED') break;
       locks.noteQueued();
       answerBy = this.#deadline + ANSWER_MS;
