@@ -18,7 +18,7 @@ use crate::cases::import::imported;
 use crate::cases::standard::Standard;
 use crate::cases::{
     applications, backends, counts, distance, etcd, eviction, failover, feeds, footprint, gateway,
-    growth, large, listeners, locks, membership, python, section, security, snapshots,
+    growth, large, listeners, locks, membership, python, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -147,9 +147,7 @@ impl Suite {
             Case::Gateway => self.measure_gateway(),
             Case::Registry => self.measure_registry(),
             Case::Distance => self.measure_distance(),
-            Case::Section => self.section(section::throughput::measure),
-            Case::SectionCold => self.section(section::cold::measure),
-            Case::SectionCalls => self.section(section::calls::measure),
+            Case::Section | Case::SectionCold | Case::SectionCalls => self.section(case),
             Case::AgainstReplicatedValkey => self.against_replicated_valkey(),
             Case::AgainstZookeeper => self.against_zookeeper(),
             Case::AgainstValkey => self.against_valkey(),

@@ -1,13 +1,10 @@
 //! The cases of the manual that compare Warlock with other systems that keep a write on two disks.
 
-use std::path::Path;
 use std::time::Duration;
 
 use super::{Case, Suite};
 use crate::Result;
-use crate::cases::locks;
-use crate::pairs::Plan;
-use crate::report::Bar;
+use crate::cases::{locks, section};
 use crate::slow_syncs::SlowSyncs;
 use crate::system::replicated::ReplicatedValkey;
 use crate::system::warlock::{Warlock, WarlockOptions};
@@ -31,10 +28,12 @@ fn writes() -> [(&'static str, Workload); 3] {
 
 impl Suite {
     /// Runs one of the cases of the libraries.
-    pub(super) fn section(
-        &mut self,
-        measure: fn(&Path, &WarlockOptions, Plan) -> Result<Vec<Bar>>,
-    ) -> Result<()> {
+    pub(super) fn section(&mut self, case: Case) -> Result<()> {
+        let measure = match case {
+            Case::SectionCold => section::cold::measure,
+            Case::SectionCalls => section::calls::measure,
+            _ => section::throughput::measure,
+        };
         self.stop_shared();
         let options = WarlockOptions::new(self.settings.warlockd.clone());
         self.bars.extend(measure(&self.settings.data_root, &options, self.settings.plan)?);

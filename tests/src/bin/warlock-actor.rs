@@ -140,7 +140,7 @@ impl Actor {
             section.write(Command::new("INCR").arg(name));
             Ok((old.unwrap_or(0) + 1).to_string())
         };
-        guard.section(add).await
+        section_answer(guard.section(add).await)
     }
 
     async fn section(&mut self, steps: &str) -> Result<String, Error> {
@@ -153,14 +153,7 @@ impl Actor {
             }
             Ok("ok".to_owned())
         };
-        match self.lock().await?.wait().await?.section(body).await {
-            Err(Error::Usage(reason)) => Ok(format!("invalid {reason}")),
-            Err(Error::Server(text)) if text.ends_with("nothing is written)") => {
-                let number = text.rsplit_once("(write ").and_then(|it| it.1.split(',').next());
-                Ok(format!("aborted {}", number.unwrap_or("0")))
-            }
-            result => result,
-        }
+        section_answer(self.lock().await?.wait().await?.section(body).await)
     }
 
     async fn guarded(&self, command: Command) -> Result<String, Error> {
@@ -169,6 +162,17 @@ impl Actor {
 
     const fn guard(&self) -> &Arc<Guard> {
         self.guard.as_ref().expect("there is a lock")
+    }
+}
+
+fn section_answer(result: Result<String, Error>) -> Result<String, Error> {
+    match result {
+        Err(Error::Usage(reason)) => Ok(format!("invalid {reason}")),
+        Err(Error::Server(text)) if text.ends_with("nothing is written)") => {
+            let number = text.rsplit_once("(write ").and_then(|it| it.1.split(',').next());
+            Ok(format!("aborted {}", number.unwrap_or("0")))
+        }
+        result => result,
     }
 }
 

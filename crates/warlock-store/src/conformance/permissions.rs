@@ -47,6 +47,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     indirect::check(make);
     lists_omit_foreign_names(make);
     foreign_feeds_are_not_listed(make);
+    a_grant_omits_foreign_values(make);
     a_revocation_holds_for_the_rest_of_its_batch(make);
 }
 
@@ -144,6 +145,19 @@ fn foreign_feeds_are_not_listed(make: &impl Fn() -> (Applier, Reader)) {
     let replies = Way::ALL.map(|way| bench.send(way, &words));
     for reply in replies.into_iter().chain([bench.read(&words)]) {
         assert!(reply.contains("a:feed") && !reply.contains(SECRET), "{reply}");
+    }
+}
+
+/// The holder then reads the key with `GET`, which is refused.
+fn a_grant_omits_foreign_values(make: &impl Fn() -> (Applier, Reader)) {
+    let mut bench = Bench::new(make());
+    let session = number(&bench.send(Way::Alone, &split("SESSION.OPEN 100000")));
+    let has_values = !bench.replica.reader.backend().is_remote();
+    for way in Way::ALL {
+        let line = format!("LOCK.ACQUIRE a:{way:?} o SESSION {session} READ {OWN} READ asecret");
+        let reply = bench.send(way, &split(&line));
+        assert!(!reply.contains(SECRET), "{way:?}: {reply}");
+        assert!(way != Way::Alone || reply.contains(OWN) == has_values, "{reply}");
     }
 }
 
@@ -334,6 +348,8 @@ fn with_foreign_key(spec: &CommandSpec, words: &[String]) -> Vec<Vec<String>> {
     };
     let foreign = |place: usize| {
         let name = match &words[place][..] {
+            // See `a_grant_omits_foreign_values`.
+            OWN if spec.name == "lock.acquire" && words[place - 1] == "READ" => return None,
             OWN => format!("{SECRET}:{kind}"),
             NO_PATTERN if spec.name.starts_with("sort") => format!("{SECRET}:*"),
             _ => return None,

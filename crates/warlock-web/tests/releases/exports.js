@@ -13,15 +13,18 @@ const FORMAT =
  * @returns {Promise<string[]>}
  */
 export async function listExports(directory) {
-  /** @type {{ exports: Record<string, string> }} */
+  /** @type {{ exports: Record<string, string | { default: string, node: string }> }} */
   const { exports } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
   const entries = Object.entries(exports)
-    .filter(([, file]) => file.endsWith('.js'))
-    .map(([name, file]) => ({
-      name: join('warlock-web', name),
-      code: join(directory, file),
-      types: join(directory, file.replace(/js$/, 'd.ts')),
-    }));
+    .filter(([name]) => name !== './package.json')
+    .map(([name, target]) => {
+      const files = typeof target === 'string' ? { default: target, node: target } : target;
+      return {
+        name: join('warlock-web', name),
+        code: [files.default, files.node].map((file) => join(directory, file)),
+        types: join(directory, files.default.replace(/js$/, 'd.ts')),
+      };
+    });
   const program = ts.createProgram(
     entries.map(({ types }) => types),
     { strict: true, types: [] },
@@ -29,7 +32,9 @@ export async function listExports(directory) {
   const listing = new Listing(program);
   for (const { name, code, types } of entries) {
     listing.addModule(name, types);
-    for (const value of Object.keys(await import(code))) {
+    // Pages and Node load different files. A value counts only if both export it.
+    const [inPages, inNode] = await Promise.all(code.map((file) => import(file)));
+    for (const value of Object.keys(inPages).filter((it) => it in inNode)) {
       listing.facts.add(`${name} exports ${value} at run time`);
     }
   }

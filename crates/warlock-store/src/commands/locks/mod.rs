@@ -122,6 +122,7 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
             step.reply.integer(token.cast_signed());
             step.reply.integer(claim.since_ms.cast_signed());
             if !keys.is_empty() {
+                #[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
                 let keys = if step.reply.is_for_nobody() { &[] } else { &keys[..] };
                 grant_values::read(step.scope, step.scope.state().user, keys).write(step.reply);
             }
