@@ -24,6 +24,10 @@ const SECTIONS_MIN: u64 = 100;
 /// The cheapest round counts, because the others may include one-time work and timers.
 const ROUNDS: usize = 3;
 
+/// Go's monitor thread and Java's compiler make these calls. Their number depends on the time that
+/// a run takes, and not on its sections.
+const POLLING: [&str; 3] = ["gettid", "nanosleep", "sched_yield"];
+
 /// Counts the calls of all threads while one task runs sections.
 pub fn measure(root: &Path, options: &WarlockOptions, _: Plan) -> Result<Vec<Bar>> {
     let mut warlock = Warlock::start(root, options)?;
@@ -48,6 +52,7 @@ fn count(driver: &mut Driver, root: &Path) -> Result<(f64, String)> {
     while sections < SECTIONS_MIN {
         sections += driver.run_for(RUN)?;
     }
-    let calls = trace.finish()?;
+    let mut calls = trace.finish()?;
+    calls.counts.retain(|name, _| !POLLING.contains(&name.as_str()));
     Ok((calls.total() as f64 / sections as f64, calls.top(sections)))
 }
