@@ -136,11 +136,11 @@ groups:
 
       # Every node counts the losses of the whole cluster.
       - alert: WarlockLocksLost
-        expr: max by (job) (increase(warlock_locks_expired_total[10m])) > 0
+        expr: max by (job) (increase(warlock_locks_lost_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Clients of {{ $labels.job }} lose locks"
-          description: A lock or its session has expired in the last 10 minutes.
+          description: A lock has ended without a release in the last 10 minutes.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocklockslost
 
       # A cache stays at its limit by design.

@@ -187,11 +187,11 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="WarlockFrequentFailovers", job="a"}'}
 
-  - name: one lock expires
+  - name: one lock is lost
     interval: 1m
     input_series:
-      - {series: 'warlock_locks_expired_total{job="a", instance="n1"}', values: 3x9 4x20}
-      - {series: 'warlock_locks_expired_total{job="a", instance="n2"}', values: 3x4 0x4 1x20}
+      - {series: 'warlock_locks_lost_total{job="a", instance="n1"}', values: 3x9 4x20}
+      - {series: 'warlock_locks_lost_total{job="a", instance="n2"}', values: 3x4 0x4 1x20}
     promql_expr_test:
       - {eval_time: 9m, expr: *firing, exp_samples: []}
       - eval_time: 10m

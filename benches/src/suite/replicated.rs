@@ -29,10 +29,10 @@ fn writes() -> [(&'static str, Workload); 3] {
 impl Suite {
     /// Runs one of the cases of the libraries.
     pub(super) fn section(&mut self, case: Case) -> Result<()> {
-        let measure = match case {
-            Case::SectionCold => section::cold::measure,
-            Case::SectionCalls => section::calls::measure,
-            _ => section::throughput::measure,
+        let measure = match () {
+            () if case == Case::SectionCold => section::cold::measure,
+            () if case == Case::SectionCalls => section::calls::measure,
+            () => section::throughput::measure,
         };
         self.stop_shared();
         let options = WarlockOptions::new(self.settings.warlockd.clone());

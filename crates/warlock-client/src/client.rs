@@ -20,6 +20,7 @@ use crate::error::Error;
 use crate::identity::{Admission, Identity};
 use crate::keeper::SharedKeeper;
 use crate::limits::LABEL_BYTES_MAX;
+use crate::lock::{Hook, LockEvent};
 use crate::login::Login;
 use crate::login::credentials::{Credentials, CredentialsError};
 use crate::once::CallSession;
@@ -142,6 +143,23 @@ impl Client {
         Self::of_dialer(Dialer { members: is_on.then(Arc::default), ..self.dialer() })
     }
 
+    /// A client like this one, with a connection of its own, that calls `hook` for each grant,
+    /// release and loss of its locks. The hook runs on the application's runtime, and must not
+    /// block or panic.
+    ///
+    /// ```no_run
+    /// # use warlock_client::{Client, LockEventKind, Options};
+    /// let client = Client::new(Options::new(["node1:6379"])).with_lock_hook(|event| {
+    ///     if event.kind == LockEventKind::Lost {
+    ///         eprintln!("lost {} after {:?}: {}", event.token, event.held, event.cause);
+    ///     }
+    /// });
+    /// ```
+    #[must_use]
+    pub fn with_lock_hook(self, hook: impl Fn(&LockEvent) + Send + Sync + 'static) -> Self {
+        Self::of_dialer(Dialer { lock_hook: Some(Arc::new(hook)), ..self.dialer() })
+    }
+
     /// A client with other options and a connection of its own, which belongs to the same cluster
     /// as this one and has its login and TLS. Use it for addresses that a node has named. If the
     /// addresses differ from those of this client, it uses no others.
@@ -178,10 +196,18 @@ impl Client {
 
     /// How to reach this cluster at the addresses of `options`, and at no others.
     fn derive(&self, options: Options, node: Option<u64>) -> Dialer {
-        let Dialer { route, expected, round_trip_ms, .. } = self.dialer();
+        let Dialer { route, expected, round_trip_ms, lock_hook, .. } = self.dialer();
         let route = route.and_then(|own| Route::new(&options, own.login));
         let expected = Expected { node, ..expected };
-        Dialer { options, route, expected, members: None, subscriber: None, round_trip_ms }
+        Dialer {
+            options,
+            route,
+            expected,
+            members: None,
+            subscriber: None,
+            round_trip_ms,
+            lock_hook,
+        }
     }
 
     fn dialer(&self) -> Dialer {
@@ -190,8 +216,10 @@ impl Client {
 
     fn of_route(options: Options, route: Result<Route, &'static str>) -> Self {
         let (expected, round_trip_ms) = (Expected::default(), Arc::default());
-        let (members, subscriber) = (None, None);
-        Self::of_dialer(Dialer { options, route, expected, members, subscriber, round_trip_ms })
+        let (members, subscriber, lock_hook) = (None, None, None);
+        let dialer =
+            Dialer { options, route, expected, members, subscriber, round_trip_ms, lock_hook };
+        Self::of_dialer(dialer)
     }
 
     fn of_dialer(dialer: Dialer) -> Self {
@@ -228,6 +256,10 @@ impl Client {
 
     fn place_beside(&self) -> Place {
         self.shared.place.try_lock().map(|place| place.beside()).unwrap_or_default()
+    }
+
+    pub(crate) fn lock_hook(&self) -> Option<&Hook> {
+        self.shared.dialer.lock_hook.as_ref()
     }
 
     pub(crate) fn keeper(&self) -> &SharedKeeper {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use warlock_resp::Value;
 use warlock_resp::text::{decode, escape};
 
-use crate::claims::{Claim, SessionId};
+use crate::claims::{Claim, SessionId, Token};
 use crate::client::Client;
 use crate::command::Command;
 use crate::error::{Error, Loss};
@@ -22,6 +22,22 @@ pub struct LockInfo {
     pub holders: Vec<Claim>,
     /// Its waiters, in queue order.
     pub waiters: Vec<Claim>,
+    /// The success of its [job](crate::Lock::once), until the period is over.
+    pub mark: Option<Mark>,
+}
+
+/// The last run of a job that has succeeded.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Mark {
+    /// The owner of the run.
+    pub owner: String,
+    /// Its fencing token.
+    pub token: Token,
+    /// How long ago it was granted the lock.
+    pub age: Duration,
+    /// The time until the job can run again.
+    pub ttl: Duration,
 }
 
 /// A session at one moment.
@@ -58,8 +74,35 @@ impl Client {
     /// # Errors
     /// As for [`query`](Self::query).
     pub async fn locks(&self, pattern: impl AsRef<[u8]>) -> Result<Vec<LockInfo>, Error> {
-        let mut names: Vec<Vec<u8>> = self.query(&Command::new("LOCK.LIST").arg(pattern)).await?;
+        let names = self.query(&Command::new("LOCK.LIST").arg(pattern)).await?;
+        let mut locks = self.lock_infos(names).await?;
+        locks.retain(|lock| !(lock.holders.is_empty() && lock.waiters.is_empty()));
+        Ok(locks)
+    }
+
+    /// The locks that have a [mark](LockInfo::mark) and match a pattern, by name.
+    ///
+    /// # Errors
+    /// As for [`query`](Self::query).
+    pub async fn marked_locks(&self, pattern: impl AsRef<[u8]>) -> Result<Vec<LockInfo>, Error> {
+        let (mut names, mut cursor) = (Vec::new(), 0);
+        loop {
+            let scan = Command::new("LOCK.SCAN").number(cursor).args(["MARKED", "COUNT", "1000"]);
+            let mut page =
+                self.query::<Vec<Value>>(&scan.arg("MATCH").arg(&pattern)).await?.into_iter();
+            let mut next = || page.next().unwrap_or(Value::Null);
+            cursor = u64::from_value(next())?;
+            names.extend(Vec::<Vec<u8>>::from_value(next())?);
+            if cursor == 0 {
+                let locks = self.lock_infos(names).await?.into_iter();
+                return Ok(locks.filter(|lock| lock.mark.is_some()).collect());
+            }
+        }
+    }
+
+    async fn lock_infos(&self, mut names: Vec<Vec<u8>>) -> Result<Vec<LockInfo>, Error> {
         names.sort_unstable();
+        names.dedup();
         let mut locks = Vec::new();
         for names in names.chunks(QUESTIONS_AT_ONCE_MAX) {
             let questions: Vec<_> =
@@ -68,7 +111,6 @@ impl Client {
                 locks.push(LockInfo::read(name, reply?)?);
             }
         }
-        locks.retain(|lock| !(lock.holders.is_empty() && lock.waiters.is_empty()));
         Ok(locks)
     }
 
@@ -122,7 +164,20 @@ impl LockInfo {
     pub fn read(name: &[u8], reply: Value) -> Result<Self, Error> {
         let mut fields = Fields(FromValue::from_value(reply)?);
         let (holders, waiters) = (fields.take("holders")?, fields.take("waiters")?);
-        Ok(Self { name: name.to_vec(), holders, waiters })
+        let mark = fields.0.remove("mark").map(Mark::read).transpose()?;
+        Ok(Self { name: name.to_vec(), holders, waiters, mark })
+    }
+}
+
+impl Mark {
+    fn read(reply: Value) -> Result<Self, Error> {
+        let mut fields = Fields(FromValue::from_value(reply)?);
+        Ok(Self {
+            owner: fields.take("owner")?,
+            token: fields.take("token")?,
+            age: Duration::from_millis(fields.take("age")?),
+            ttl: Duration::from_millis(fields.take("ttl")?),
+        })
     }
 }
 

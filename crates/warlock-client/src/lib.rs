@@ -33,6 +33,8 @@
 //! |---|---|---|
 //! | mutual exclusion | [`Session::lock`] | `mutex` |
 //! | writes that commit with the release | [`Guard::section`] | |
+//! | a scheduled job on several machines | [`Session::once`] | `nightly` |
+//! | logs and metrics of locks | [`Client::with_lock_hook`] | `nightly` |
 //! | readers and writers | [`Lock::shared`] | |
 //! | a semaphore | [`Lock::permits`] | `permits` |
 //! | leader election | [`Client::election`] | `election` |
@@ -127,8 +129,8 @@ pub use command::Command;
 pub use election::{Election, Leader, Observer};
 pub use error::{ConnectFailure, Error, Loss};
 pub use identity::Identity;
-pub use inspect::{LockInfo, SessionInfo};
-pub use lock::{Guard, Lock, Section};
+pub use inspect::{LockInfo, Mark, SessionInfo};
+pub use lock::{Guard, Lock, LockEvent, LockEventKind, Section, Turn};
 pub use login::credentials::{Credentials, CredentialsError};
 pub use options::Options;
 pub use reply::FromValue;

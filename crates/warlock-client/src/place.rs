@@ -17,6 +17,7 @@ use crate::connection::{Alarm, Connection, Expected};
 use crate::error::{ConnectFailure, Error, is_denial};
 use crate::identity::Admission;
 use crate::link::Link;
+use crate::lock::Hook;
 use crate::login::Login;
 use crate::login::address::Address;
 use crate::members::Members;
@@ -39,6 +40,7 @@ pub(crate) struct Dialer {
     pub(crate) subscriber: Option<Arc<dyn Subscriber>>,
     /// Milliseconds of the slowest greeting, for all clients that were made from one.
     pub(crate) round_trip_ms: Arc<AtomicU64>,
+    pub(crate) lock_hook: Option<Hook>,
 }
 
 /// The given addresses, and how to log in.

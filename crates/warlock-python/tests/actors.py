@@ -24,6 +24,12 @@ one line. An action and its arguments are separated by single spaces.
     add         reads and increments the counter in a section, and prints the new value
     section STEP;STEP...   runs a section. A step is `read COMMAND...` or `write COMMAND...`, and
                 an argument such as #2500000 is passed as a floating-point number
+    once SECONDS PATH   calls `once` with this period, and prints ran, skipped or failed. The work
+                waits until the file PATH has a word: it returns for `succeed`, increments the
+                counter for `count`, raises an error for `fail`, and for `miswrite` increments the
+                counter and then writes an INCR with a further argument
+    events      prints what the hook has reported, as `KIND TOKEN WAITED HELD;...`. The kind is
+                granted, released or lost, and the times are whole milliseconds
     misuse      sends a guarded command that is refused for another token
     release     releases the lock
     login [PATH]  opens a second client with this credentials file, or with an empty path, takes
@@ -148,6 +154,12 @@ class Actor:
         assert answer.isdigit(), (self, answer)
         return int(answer)
 
+    def begin_job(self, period: float, verdict: Path) -> None:
+        self.child.tell(f"once {period} {verdict}")
+
+    def job_outcome(self) -> str:
+        return self.child.hear()
+
     def counts(self, *answers: str) -> bool:
         return self.ask("count") in answers
 
@@ -207,6 +219,16 @@ class Admin(Actor):
         self.do(request)
         return self.ask_promptly("token")
 
+    def begin_job(self, period: float, verdict: Path) -> None:
+        job = f"until [ -s {verdict} ]; do sleep 0.05; done; grep -q 'succeed\\|count' {verdict}"
+        self._request(self.settings["credentials"], "", job, "--json", "--once-in", f"{period}s")
+
+    def job_outcome(self) -> str:
+        if self.child.wait() == 1:
+            return "failed"
+        ran = "skipped" if '"skipped":true' in self._errors() else "ran"
+        return ran if (outcome := self._outcome()) == "ok" else outcome
+
     def counts(self, *answers: str) -> bool:
         return True  # The command has no guarded commands.
 
@@ -214,7 +236,7 @@ class Admin(Actor):
         self.child = Child("true")
         self._stderr = tempfile.TemporaryFile("a+b")  # noqa: SIM115 (`stop` closes the file)
 
-    def _request(self, credentials: str, wait: str, job: str) -> None:
+    def _request(self, credentials: str, wait: str, job: str, *flags: str) -> None:
         it = self.settings
         options = ["--addr", it["addresses"], "--credentials", credentials]
         options += ["--timeout", it["timeout"], "lock", self.name, "--ttl", f"{it['ttl']}s"]
@@ -225,7 +247,7 @@ class Admin(Actor):
         super().stop()
         self._stderr.truncate(0)
         self._stderr.seek(0)
-        command = [*self._wrapper, ADMIN, *options, "--", "sh", "-c", job]
+        command = [*self._wrapper, ADMIN, *options, *flags, "--", "sh", "-c", job]
         self.child = Child(*command, stderr=self._stderr)
 
     def _errors(self) -> str:

@@ -44,8 +44,15 @@ impl Dump {
         let lines =
             settings.into_iter().chain(scripts).chain(functions).chain(["ACL LIST".to_owned()]);
         reader.record(lines.map(|line| words(&line)).collect());
-        let locks = elements(&reader.node.call("LOCK.LIST")).into_iter();
-        let locks = locks.filter(|name| !name.starts_with(SHORT_LIVED.as_bytes()));
+        let (mut locks, mut cursor) = (elements(&reader.node.call("LOCK.LIST")), "0".to_owned());
+        while let Value::Array(page) = reader.node.call(&format!("LOCK.SCAN {cursor} MARKED")) {
+            locks.extend(elements(&page[1]));
+            cursor = text(&page[0]);
+            if cursor == "0" {
+                break;
+            }
+        }
+        let locks = locks.into_iter().filter(|name| !name.starts_with(SHORT_LIVED.as_bytes()));
         reader.record(locks.map(|name| words_with("LOCK.INFO", &[&name])).collect());
         let sessions = elements(&reader.node.call("SESSION.LIST"));
         reader.record(sessions.iter().map(|id| words_with("SESSION.INFO", &[id])).collect());

@@ -202,7 +202,7 @@ impl Generator {
         (self.node, self.holdings.owned) = (anonymous, Some((session, token)));
     }
 
-    /// Leaves a session with gaps in its serials, kept replies, and requests with a longest hold.
+    /// Leaves a session with gaps in its serials, kept replies, longest holds, jobs and a mark.
     pub(super) fn write_calls(&mut self) {
         self.node.select(SAMPLE_DB);
         if let Some((session, kept)) = self.holdings.calls.take() {
@@ -216,7 +216,12 @@ impl Generator {
         let token =
             self.new_token(&format!("LOCK.ACQUIRE section:{round} owner SESSION {session}"));
         let (call, key) = (format!("SESSION.CALL {session}"), format!("calls:{round}"));
+        let job = format!("LOCK.ACQUIRE job:{round} owner SESSION {session} ONCE {DAY_MS}");
+        let job = self.new_token(&job);
         let lines = [
+            format!("LOCK.COMMIT {session} 901 2 job:{round} {job}"),
+            format!("LOCK.ACQUIRE running:{round} first SESSION {session} ONCE {DAY_MS}"),
+            format!("LOCK.ACQUIRE running:{round} second SESSION {session} QUEUE 0 ONCE {DAY_MS}"),
             format!("{call} 7 2 0 INCR {key}"),
             format!("{call} 3 2 0 INCR {key}"),
             format!("{call} 8 2 7 INCRBY {key} x"),
@@ -228,7 +233,7 @@ impl Generator {
         self.holdings.calls = Some((session, kept.into()));
     }
 
-    /// Checks that the session of an earlier round knows its serials and its longest holds.
+    /// Checks that the session of an earlier round knows its serials, longest holds and jobs.
     fn continue_calls(&mut self, round: usize, session: i64) {
         let call = |serials| format!("SESSION.CALL {session} {serials} INCR calls:{round}");
         for (serials, code) in [("1 1 0", "-NOREPLY"), ("5 2 4", "-SERIAL")] {
@@ -243,6 +248,13 @@ impl Generator {
             let days = left.parse::<usize>().map(|ms| ms.div_ceil(DAY_MS));
             assert_eq!(days, Ok(3), "{owner} has {left} ms");
             self.run(&format!("LOCK.RELEASE limited:{round} {token} SESSION {session}"));
+        }
+        let token = text(&self.run(&format!("LOCK.CANCEL running:{round} first")));
+        self.run(&format!("LOCK.COMMIT {session} 902 2 running:{round} {token}"));
+        for name in ["job", "running"] {
+            let again =
+                format!("LOCK.ACQUIRE {name}:{round} second SESSION {session} ONCE {DAY_MS}");
+            assert_eq!(self.run(&again), Value::Simple("DONE".into()), "{again}");
         }
         self.run(&format!("SESSION.WATCH {session} NOLOOP"));
     }

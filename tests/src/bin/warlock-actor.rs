@@ -1,7 +1,7 @@
 //! The actor of the Rust client: see `crates/warlock-python/tests/actors.py`.
 
 use std::io::{self, Write as _};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -10,10 +10,13 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use warlock_client::{Client, Command, Credentials, CredentialsError, Error, Guard, Lock};
-use warlock_client::{Options, Section, Session, Value};
+use warlock_client::{LockEvent, Options, Section, Session, Value};
 
 /// The threads of the runtime's pool for blocking work.
 const POOL_THREADS: usize = 4;
+
+/// What the hook has reported.
+static EVENTS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 struct Settings {
     options: Options,
@@ -55,7 +58,7 @@ impl Settings {
     fn client(&self, credentials: &str) -> Result<Client, CredentialsError> {
         let credentials = Credentials::read(credentials)?;
         let client = Client::with_credentials(self.options.clone(), &credentials)?;
-        Ok(self.discover.into_iter().fold(client, Client::with_discovery))
+        Ok(self.discover.into_iter().fold(client.with_lock_hook(record), Client::with_discovery))
     }
 
     fn lock(&self, session: &Session) -> Lock {
@@ -89,6 +92,8 @@ impl Actor {
             "misuse" => return self.guarded(Command::new("LOCK.CHECK").arg(name).arg("1")).await,
             "add" => return self.add().await,
             "section" => return self.section(argument).await,
+            "once" => return self.once(argument).await,
+            "events" => return Ok(EVENTS.lock().expect("no hook panics").join(";")),
             "release" => {
                 let guard = self.guard.take().and_then(Arc::into_inner);
                 guard.expect("there is a lock").release().await?;
@@ -156,6 +161,35 @@ impl Actor {
         section_answer(self.lock().await?.wait().await?.section(body).await)
     }
 
+    async fn once(&mut self, argument: &str) -> Result<String, Error> {
+        let (seconds, path) = argument.split_once(' ').expect("a period and a path");
+        let period = Duration::from_secs_f64(seconds.parse().expect("a number"));
+        let (lock, name) = (self.lock().await?, &self.settings.name);
+        let work = async |section: &mut Section| {
+            let verdict = loop {
+                match std::fs::read_to_string(path) {
+                    Ok(verdict) if !verdict.is_empty() => break verdict,
+                    _ => tokio::time::sleep(Duration::from_millis(20)).await,
+                }
+            };
+            let count = Command::new("INCR").arg(name);
+            match verdict.as_str() {
+                "fail" => return Err(Error::Usage("failed")),
+                "miswrite" => {
+                    section.write(count.clone());
+                    section.write(count.arg("x"));
+                }
+                "count" => section.write(count),
+                _ => {}
+            }
+            Ok(())
+        };
+        section_answer(match lock.once(period, work).await {
+            Err(Error::Usage("failed")) => Ok("failed".to_owned()),
+            result => result.map(|ran| ran.map_or("skipped", |()| "ran").to_owned()),
+        })
+    }
+
     async fn guarded(&self, command: Command) -> Result<String, Error> {
         Ok(self.guard().query_once::<u64>(&command).await?.to_string())
     }
@@ -163,6 +197,11 @@ impl Actor {
     const fn guard(&self) -> &Arc<Guard> {
         self.guard.as_ref().expect("there is a lock")
     }
+}
+
+fn record(LockEvent { kind, token, waited, held, .. }: &LockEvent) {
+    let line = format!("{kind:?} {token} {} {}", waited.as_millis(), held.as_millis());
+    EVENTS.lock().expect("no hook panics").push(line.to_lowercase());
 }
 
 fn section_answer(result: Result<String, Error>) -> Result<String, Error> {

@@ -70,9 +70,10 @@ To move a running application from Redis:
 
 pub(super) const LOCK: &str = "\
 Examples:
-  warlock-admin lock nightly -- ./report.sh           run one at a time
-  warlock-admin lock nightly --wait 0 -- ./report.sh  skip the run if the lock is held
-  warlock-admin lock builds --permits 4 -- make       run four at a time
+  warlock-admin lock deploy -- ./deploy.sh                 run one at a time
+  warlock-admin lock deploy --wait 0 -- ./deploy.sh        skip the run if the lock is held
+  warlock-admin lock nightly --once-in 20h -- ./report.sh  run on one machine each night
+  warlock-admin lock builds --permits 4 -- make            run four at a time
 
 Environment of the program:
   WARLOCK_LOCK   the name of the lock
@@ -80,7 +81,9 @@ Environment of the program:
 
 Output:
   Standard output belongs to the program. With --json, the grant is a line on standard error:
-  {\"lock\":\"nightly\",\"token\":1798250000000001}";
+  {\"lock\":\"nightly\",\"token\":1798250000000001}
+  A run that --once-in skips prints this line instead:
+  {\"lock\":\"nightly\",\"skipped\":true}";
 
 pub(super) const EXEC: &str = "\
 Examples:

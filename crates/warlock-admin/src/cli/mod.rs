@@ -481,7 +481,7 @@ pub(crate) enum LockAction {
     #[command(after_help = with_exits(help::LOCK, "lock", "The program's status, or 128 plus the \
         signal that ended it. Otherwise:"))]
     Lock(LockRequest),
-    /// List the holders and waiters of locks.
+    /// List the holders and waiters of locks, and the jobs that are done for their period.
     Locks {
         /// Only the names that match, such as 'jobs:*'.
         #[arg(default_value = "*")]
@@ -509,6 +509,10 @@ pub(crate) enum LockAction {
         /// Take the lock only from the holder with this token, and fail if it no longer holds it.
         #[arg(long, value_name = "NUMBER")]
         token: Option<u64>,
+        /// Clear the mark of a job that runs once in a period, so that its next caller runs it.
+        /// Holders keep the lock.
+        #[arg(long, conflicts_with = "token")]
+        mark: bool,
     },
     /// Run a program for `lock`, and kill it when the input ends or its last deadline passes.
     #[command(hide = true)]
@@ -539,8 +543,14 @@ pub(crate) struct LockRequest {
     /// fifth of the TTL later. The default is no limit.
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     pub(crate) max_hold: Option<Duration>,
+    /// Skip the program, with status 0, if a run that succeeded began less than this time ago, such
+    /// as 20h for a nightly job. A run succeeds if it exits with 0. Callers wait for a run that is
+    /// under way, and one of them runs if it fails.
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    #[arg(conflicts_with_all = ["shared", "permits"])]
+    pub(crate) once_in: Option<Duration>,
     /// Hold the lock for at least this time, such as 30s, also if the program ends sooner. With
-    /// --wait 0, a short cron job then runs on one machine only.
+    /// --once-in, it applies only to a run that fails.
     #[arg(long, value_name = "TIME", value_parser = values::wait)]
     pub(crate) min_hold: Option<Duration>,
     /// The program and its arguments.

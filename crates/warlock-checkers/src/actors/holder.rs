@@ -1,5 +1,5 @@
 //! Actors that use locks as the libraries do: they follow the stream of their session, wait with
-//! `QUEUE`, limit their holds with `HOLD`, and end their sections with `LOCK.COMMIT`.
+//! `QUEUE`, limit their holds with `HOLD`, run jobs with `ONCE`, and end with `LOCK.COMMIT`.
 //!
 //! A holder also forces locks, abandons sessions as a dead process would, and watches the sessions
 //! of other holders, so that one change reaches several streams on different nodes.
@@ -257,7 +257,8 @@ impl Session {
             }
             (_, Reply::Granted(grant)) => self.take_grant(*grant),
             (_, Reply::Queued) => self.set_queued(|_| Some(true)),
-            (Command::Release { .. } | Command::Commit { .. }, _) | (_, Reply::Nil) => {
+            (Command::Release { .. } | Command::Commit { .. }, _)
+            | (_, Reply::Nil | Reply::Skipped) => {
                 self.request = None;
             }
             _ => {}
@@ -267,6 +268,8 @@ impl Session {
     fn take_change(&mut self, change: Change) {
         if let Change::Granted(grant) = change {
             self.take_grant(grant);
+        } else if let Change::Withdrawn { request, cause: Cause::Done } = change {
+            self.request.take_if(|it| it.0 == request && matches!(it.1, Status::Waiting { .. }));
         } else if let Change::Withdrawn { request, .. } = change {
             self.set_queued(|own| (own == request).then_some(false));
         }
@@ -307,7 +310,7 @@ fn encode(command: Command, sent: usize, log: &HolderLog) -> String {
         Command::Acquire { request, queue_ms } => {
             let LockRequest { session, lock, is_shared, hold_ms, .. } = log.requests[request];
             let (shared, queue) = (flag(" SHARED", is_shared), option("QUEUE", queue_ms));
-            let hold = option("HOLD", hold_ms);
+            let hold = option("HOLD", hold_ms) + &option("ONCE", log.period_ms(request));
             let read =
                 if reads_with_grant(request) { format!(" READ hs{lock}") } else { String::new() };
             format!("LOCK.ACQUIRE h{lock} h{request} SESSION {session}{shared}{queue}{hold}{read}")

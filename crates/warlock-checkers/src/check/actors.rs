@@ -15,6 +15,7 @@ mod holder_story;
 mod lifetimes;
 mod limits;
 mod locks;
+mod marks;
 mod messages;
 mod once;
 mod scripts;
@@ -48,6 +49,7 @@ use crate::actors::Journal;
 /// | calls | a call runs once, after the one that it names, and never below the lowest serial |
 /// | commits | a section writes all or nothing, as its reply says, and releases its lock |
 /// | limits | waits and holds end at their limits, and the holder's deadline comes first |
+/// | marks | a job never succeeds twice in a period, and is skipped only for a success |
 /// | endless waits | in the end all who wait are served, and all who listen hear |
 ///
 /// # Errors
@@ -73,6 +75,7 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     commits::all_or_nothing(&journal.holders)?;
     limits::never_early(&journal.holders, bound)?;
     limits::never_late(&journal.holders, bound)?;
+    marks::once_in_a_period(&journal.holders)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)
 }

@@ -1,17 +1,17 @@
 //! A lock that is held: its signal of loss, its guarded commands and its release.
 
 use std::fmt;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::time::timeout;
 use warlock_resp::Value;
 
+use super::events::Reporter;
+use super::hold::Hold;
 use super::request::Request;
 use super::{Lock, Mode};
 use crate::claims::Token;
 use crate::client::Client;
-use crate::clock::{self, LOOK_EVERY};
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::reply::FromValue;
@@ -25,18 +25,31 @@ use crate::session::{End, Grant, GrantValues};
 pub struct Guard {
     pub(super) request: Request,
     pub(super) mode: Mode,
-    token: Token,
-    /// The end of the longest hold, in log time.
-    hold_end: Option<Duration>,
-    /// The first loss that was seen, and its cause.
-    loss: OnceLock<(Loss, String)>,
+    /// Whether it is for a job that runs once, whose success needs a commit.
+    pub(super) is_job: bool,
+    hold: Arc<Hold>,
+    reporter: Option<Reporter>,
 }
 
 impl Guard {
-    pub(super) fn new(lock: &Lock, mut request: Request, grant: Grant) -> Self {
+    /// `requested` is when the wait began, by `clock::now`.
+    pub(super) fn new(
+        lock: &Lock,
+        mut request: Request,
+        grant: Grant,
+        requested: Duration,
+    ) -> Self {
         request.token = Some(grant.token);
-        let hold_end = lock.max_hold.map(|limit| grant.time + limit);
-        Self { request, mode: lock.mode, token: grant.token, hold_end, loss: OnceLock::new() }
+        let hold = Arc::new(Hold {
+            core: Arc::clone(&request.core),
+            status: request.status.clone(),
+            token: grant.token,
+            end: lock.max_hold.map(|limit| grant.time + limit),
+            loss: OnceLock::new(),
+        });
+        let hook = request.core.client.lock_hook();
+        let reporter = hook.map(|hook| Reporter::begin(hook, &hold, &lock.name, requested));
+        Self { request, mode: lock.mode, is_job: lock.period.is_some(), hold, reporter }
     }
 
     /// Releases the lock.
@@ -60,26 +73,26 @@ impl Guard {
     /// Makes the guard lost, so that its release is `overdue` in the history.
     #[doc(hidden)]
     pub fn mark_overdue(&self) {
-        self.loss.get_or_init(|| (Loss::HeldTooLong, String::new()));
+        self.hold.loss.get_or_init(|| (Loss::HeldTooLong, String::new()));
     }
 
     /// The fencing token. Hand it to whatever the lock protects.
     #[must_use]
-    pub const fn token(&self) -> Token {
-        self.token
+    pub fn token(&self) -> Token {
+        self.hold.token
     }
 
     /// How much longer the lock is held without another renewal, unless it is force-released; zero
     /// if it is lost. Sends no request.
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.left().map(|(left, _)| left).unwrap_or_default()
+        self.hold.left().map(|(left, _)| left).unwrap_or_default()
     }
 
     /// Whether any time [remains](Self::remaining). Once it is `false`, it stays so.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.left().is_ok()
+        self.hold.left().is_ok()
     }
 
     /// Completes when the lock must not be relied on any more. Safe to cancel.
@@ -90,30 +103,14 @@ impl Guard {
     /// As [`lost`](Self::lost), but already when no more than `margin` remains: for work that
     /// takes time to stop. More than half of the TTL remains while renewals succeed.
     pub async fn ending(&self, margin: Duration) -> Loss {
-        let mut status = self.request.status.subscribe();
-        loop {
-            let left = match self.left() {
-                Ok((left, _)) if left > margin => left,
-                Ok((_, loss)) | Err(loss) => return loss,
-            };
-            let changed = timeout((left - margin).min(LOOK_EVERY), status.changed());
-            tokio::select! {
-                _ = changed => {}
-                _ = self.request.core.lease().ending(margin) => {}
-            }
-        }
+        self.hold.ending(margin).await
     }
 
     /// Describes a loss of this lock with its cause, as far as that is known: the user who forced
     /// it and the reason, the login that was refused, or the nodes that did not answer.
     #[must_use]
     pub fn explain(&self, loss: Loss) -> String {
-        let cause = match self.loss.get() {
-            Some((known, cause)) if *known == loss => cause.clone(),
-            _ if loss == Loss::Unconfirmed => self.request.core.lease().cause(),
-            _ => String::new(),
-        };
-        if cause.is_empty() { loss.to_string() } else { format!("{loss}: {cause}") }
+        self.hold.explain(loss)
     }
 
     /// Executes a command only if the lock is held at that moment. Pauses of this process and
@@ -171,7 +168,7 @@ impl Guard {
         let key = arguments.next().filter(|_| is_get && arguments.next().is_none())?;
         let mut value = None;
         self.request.status.send_if_modified(|status| {
-            let is_own = status.grant().is_some_and(|grant| grant.token == self.token);
+            let is_own = status.grant().is_some_and(|grant| grant.token == self.hold.token);
             value = status.values.take(key).filter(|_| is_own);
             false
         });
@@ -184,15 +181,15 @@ impl Guard {
 
     /// After the longest hold, the cluster would still execute commands for a while.
     pub(super) fn require_held(&self) -> Result<(), Error> {
-        self.left().map(drop).map_err(Error::Lost)
+        self.hold.left().map(drop).map_err(Error::Lost)
     }
 
     /// Records that the cluster has refused this guard's own token, and returns the loss.
     pub(super) async fn fenced(&self) -> Error {
         self.await_events().await;
-        let end = End { token: self.token, loss: Loss::Revoked, cause: String::new() };
+        let end = End { token: self.hold.token, loss: Loss::Revoked, cause: String::new() };
         self.request.status.send_modify(|status| status.enter_end(end));
-        Error::Lost(self.left().err().unwrap_or(Loss::Revoked))
+        Error::Lost(self.hold.left().err().unwrap_or(Loss::Revoked))
     }
 
     /// Waits until the stream has told all that has happened to the lock so far, if it can.
@@ -218,33 +215,23 @@ impl Guard {
             held.clone()?;
         }
         let release = self.release_command().args(reason.into_iter().flat_map(|it| ["REASON", it]));
+        self.expect_end();
         let released = self.client().repeat(&release).await;
         let result = match released.result.map_err(Error::or_loss) {
             // The attempt whose reply was lost may be what has ended the grant.
             Err(Error::Lost(Loss::Revoked)) if released.was_unknown => Ok(()),
             result => result.map(drop),
         };
+        if let Err(Error::Lost(loss)) = result {
+            self.hold.loss.get_or_init(|| (loss, String::new()));
+        }
         self.request.is_settled = matches!(result, Ok(()) | Err(Error::Lost(_)));
         held.and(result)
     }
 
-    /// The time that remains and the loss that would end it, or the loss that has happened.
-    fn left(&self) -> Result<(Duration, Loss), Loss> {
-        if let Some((loss, _)) = self.loss.get() {
-            return Err(*loss);
-        }
-        let core = &self.request.core;
-        let hold = self.hold_end.map(|end| core.local_time(end).saturating_sub(clock::now()));
-        let end = self.request.status.borrow().end(self.token).cloned();
-        let loss = match (end, hold, core.lease().remaining()) {
-            (Some(end), ..) if !end.cause.is_empty() => (end.loss, end.cause),
-            (_, Some(Duration::ZERO), _) => (Loss::HeldTooLong, String::new()),
-            (.., Err(loss)) => (loss, core.lease().cause()),
-            (Some(end), ..) => (end.loss, end.cause),
-            (None, Some(hold), Ok(lease)) if hold < lease => return Ok((hold, Loss::HeldTooLong)),
-            (None, _, Ok(lease)) => return Ok((lease, Loss::Unconfirmed)),
-        };
-        Err(self.loss.get_or_init(|| loss).0)
+    /// Precedes the request that ends the grant.
+    pub(super) fn expect_end(&self) {
+        self.reporter.iter().for_each(Reporter::expect_end);
     }
 
     fn guarded(&self, command: &Command) -> Result<Command, Error> {
@@ -259,19 +246,22 @@ impl Guard {
     }
 
     fn release_command(&self) -> Command {
-        let overdue = (self.left() == Err(Loss::HeldTooLong)).then_some("OVERDUE");
-        self.request.core.release(&self.request.name, self.token).args(overdue)
+        let overdue = (self.hold.left() == Err(Loss::HeldTooLong)).then_some("OVERDUE");
+        self.request.core.release(&self.request.name, self.hold.token).args(overdue)
     }
 
     fn command(&self, name: &str) -> Command {
-        Command::new(name).arg(&self.request.name).number(self.token.0)
+        Command::new(name).arg(&self.request.name).number(self.hold.token.0)
     }
 }
 
 impl Drop for Guard {
     fn drop(&mut self) {
+        if !self.request.is_settled {
+            let _records_a_loss = self.hold.left();
+        }
         // The cluster has said that the grant is over.
-        self.request.is_settled |= self.request.status.borrow().end(self.token).is_some();
+        self.request.is_settled |= self.request.status.borrow().end(self.hold.token).is_some();
         if !self.request.is_settled {
             self.request.release = Some(self.release_command());
         }
@@ -280,7 +270,7 @@ impl Drop for Guard {
 
 impl fmt::Debug for Guard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, token) = (self.request.name.escape_ascii(), self.token);
+        let (name, token) = (self.request.name.escape_ascii(), self.hold.token);
         write!(f, "Guard {{ name: \"{name}\", token: {token}, remaining: {:?} }}", self.remaining())
     }
 }

@@ -1,6 +1,9 @@
 //! Requesting a lock.
 
+mod events;
 mod guard;
+mod hold;
+mod once;
 mod request;
 mod section;
 
@@ -9,14 +12,18 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use warlock_resp::text::escape;
 
+pub(crate) use self::events::Hook;
+pub use self::events::{LockEvent, LockEventKind};
 pub use self::guard::Guard;
-use self::request::{Request, Wait};
+pub use self::once::Turn;
+use self::request::{Answer, Request, Wait};
 pub use self::section::Section;
 use crate::client::label;
+use crate::clock;
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::limits::TIME_LIMIT_MAX;
-use crate::session::{Grant, Session};
+use crate::session::Session;
 
 /// How long a request that has given up looks for the holder.
 const OBSTACLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,6 +43,8 @@ pub struct Lock {
     mode: Mode,
     label: String,
     max_hold: Option<Duration>,
+    /// The period of a job that runs once.
+    period: Option<Duration>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,7 +64,7 @@ impl Session {
 impl Lock {
     pub(crate) fn new(session: Session, name: &[u8], label: String) -> Self {
         let (name, others, mode) = (name.to_vec(), Vec::new(), Mode::Exclusive);
-        Self { session, name, others, reads: Vec::new(), mode, label, max_hold: None }
+        Self { session, name, others, reads: Vec::new(), mode, label, max_hold: None, period: None }
     }
 
     /// Shares the lock with any number of other shared holders, as a read lock.
@@ -106,7 +115,7 @@ impl Lock {
     /// [`Error::Server`] if the request is refused. [`Error::Lost`] if the session is closed, or if
     /// the [longest hold](Self::max_hold) has passed before the grant arrives.
     pub async fn wait(&self) -> Result<Guard, Error> {
-        Ok(self.acquire(Wait::UNLIMITED).await?.expect("only a limit ends a wait"))
+        Ok(self.acquire(Wait::UNLIMITED).await?.into_guard().expect("only a limit ends a wait"))
     }
 
     /// As [`wait`](Self::wait), for at most `limit`, which includes connecting and outages. The
@@ -117,7 +126,7 @@ impl Lock {
     /// [`Error::Connect`] or [`Error::Refused`] if the cluster has not answered in time. The
     /// session then cancels the request, and releases any grant. Otherwise as for `wait`.
     pub async fn wait_for(&self, limit: Duration) -> Result<Option<Guard>, Error> {
-        self.acquire(Wait::new(limit, self.session.client())).await
+        self.acquire(Wait::new(limit, self.session.client())).await.map(Turn::into_guard)
     }
 
     /// As [`wait_for`](Self::wait_for), but giving up is an error that names the holder.
@@ -147,16 +156,18 @@ impl Lock {
     }
 
     /// Makes a request in each session, until one of them has an outcome.
-    async fn acquire(&self, wait: Wait) -> Result<Option<Guard>, Error> {
-        let client = self.session.client();
+    async fn acquire(&self, wait: Wait) -> Result<Turn, Error> {
+        let (client, requested) = (self.session.client(), clock::now());
         loop {
             let error = match self.session.current(wait.deadline(client)).await {
                 Ok(core) => {
                     let mut request = Request::new(self, core);
                     match request.run(self, wait).await {
-                        Ok(None) => return Ok(None),
-                        Ok(Some(grant)) => {
-                            return self.accept(request, grant, wait).await.map(Some);
+                        Ok(Answer::Busy) => return Ok(Turn::Busy),
+                        Ok(Answer::Done) => return Ok(Turn::Done),
+                        Ok(Answer::Granted(grant)) => {
+                            let guard = Guard::new(self, request, grant, requested);
+                            return self.accept(guard, wait).await.map(Turn::Granted);
                         }
                         Err(error) => error,
                     }
@@ -176,9 +187,9 @@ impl Lock {
         }
     }
 
-    /// The guard of a grant, unless that arrives after its longest hold.
-    async fn accept(&self, request: Request, grant: Grant, wait: Wait) -> Result<Guard, Error> {
-        let (guard, overdue) = (Guard::new(self, request, grant), Error::Lost(Loss::HeldTooLong));
+    /// Refuses a grant that arrives after its longest hold.
+    async fn accept(&self, guard: Guard, wait: Wait) -> Result<Guard, Error> {
+        let overdue = Error::Lost(Loss::HeldTooLong);
         if guard.require_held().as_ref() != Err(&overdue) {
             return Ok(guard);
         }
@@ -197,7 +208,7 @@ impl Lock {
             Mode::Shared => command.arg("SHARED"),
             Mode::Permits(count) => command.arg("PERMITS").number(count.into()),
         };
-        for (option, time) in [("QUEUE", queue), ("HOLD", self.max_hold)] {
+        for (option, time) in [("QUEUE", queue), ("HOLD", self.max_hold), ("ONCE", self.period)] {
             if let Some(time) = time {
                 command = command.arg(option).number(milliseconds(time));
             }

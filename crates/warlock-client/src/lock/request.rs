@@ -23,6 +23,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The round trips that an answer may take in addition: connecting, the session and the request.
 const ANSWER_ROUND_TRIPS: u32 = 10;
 
+/// The reply to a request whose job has succeeded within its period.
+const DONE: &str = "DONE";
+
 /// The limits of a wait.
 #[derive(Clone, Copy)]
 pub(super) struct Wait {
@@ -30,6 +33,14 @@ pub(super) struct Wait {
     end: Option<Instant>,
     /// When the wait fails if the cluster has not answered.
     deadline: Option<Instant>,
+}
+
+/// How a request has ended its wait.
+pub(super) enum Answer {
+    Granted(Grant),
+    Busy,
+    /// The job of the request has succeeded.
+    Done,
 }
 
 /// A request. When it is dropped, the session cancels it or releases its grant.
@@ -101,8 +112,8 @@ impl Request {
         }
     }
 
-    /// Waits for a grant. `None` if the lock is busy, and [`Error::Lost`] if the session is.
-    pub(super) async fn run(&mut self, lock: &Lock, wait: Wait) -> Result<Option<Grant>, Error> {
+    /// Waits for a grant. Fails with [`Error::Lost`] if the session is lost.
+    pub(super) async fn run(&mut self, lock: &Lock, wait: Wait) -> Result<Answer, Error> {
         let core = Arc::clone(&self.core);
         tokio::select! {
             biased;
@@ -111,13 +122,14 @@ impl Request {
         }
     }
 
-    async fn contend(&mut self, lock: &Lock, wait: Wait) -> Result<Option<Grant>, Error> {
+    async fn contend(&mut self, lock: &Lock, wait: Wait) -> Result<Answer, Error> {
         let mut status = self.status.subscribe();
         loop {
             self.status.send_modify(|status| status.must_repeat = false);
             match self.send(lock, wait).await {
-                Ok(Value::Null) if self.is_settled => return Ok(None),
+                Ok(Value::Null) if self.is_settled => return Ok(Answer::Busy),
                 Ok(Value::Null) => return self.cancel().await,
+                Ok(Value::Simple(text)) if text == DONE => return Ok(Answer::Done),
                 Ok(Value::Simple(_queued)) => {
                     let _waiter = Arc::clone(&self.core.waiters);
                     let changed = status.wait_for(|it| it.must_repeat || it.grant().is_some());
@@ -126,7 +138,10 @@ impl Request {
                         _ = changed => {}
                         () = reach(wait.end) => {}
                     }
-                    if self.status.borrow().grant().is_none() && wait.queue_time().is_none() {
+                    if self.status.borrow().is_done {
+                        return Ok(Answer::Done);
+                    } else if self.status.borrow().grant().is_none() && wait.queue_time().is_none()
+                    {
                         return self.cancel().await;
                     }
                 }
@@ -151,7 +166,7 @@ impl Request {
             }
             if let Some(grant) = self.status.borrow().grant() {
                 self.core.lease().remaining().map_err(Error::Lost)?;
-                return Ok(Some(grant));
+                return Ok(Answer::Granted(grant));
             }
         }
     }
@@ -169,6 +184,7 @@ impl Request {
             self.core.stream.expect_late_grant();
         }
         let is_refused = match &repeated.result {
+            Ok(Value::Simple(text)) => text == DONE,
             Ok(reply) => *reply == Value::Null,
             Err(error) => !error.is_unknown(),
         };
@@ -177,14 +193,14 @@ impl Request {
     }
 
     /// Ends a wait. Only the answer tells a busy lock from a cluster that is unavailable.
-    async fn cancel(&mut self) -> Result<Option<Grant>, Error> {
+    async fn cancel(&mut self) -> Result<Answer, Error> {
         let timeout = answer_timeout(&self.core.client);
         let client = self.core.client.with_node_timeout(timeout / 2);
         let cancel = Command::new("LOCK.CANCEL").arg(&self.name).arg(&self.owner);
         let reply = client.repeat_until(&cancel, Instant::now() + timeout).await.result?;
         // A grant that comes too late is released when the request is dropped.
         self.is_settled = reply == Value::Null;
-        Ok(None)
+        Ok(if self.status.borrow().is_done { Answer::Done } else { Answer::Busy })
     }
 }
 

@@ -83,6 +83,7 @@ impl Guard {
                 arguments = arguments.arg(kind).number(count).append(command);
             }
         }
+        self.expect_end();
         let (core, client) = (&self.request.core, self.client());
         let result = core.calls.send(client, "LOCK.COMMIT", &arguments, client.deadline()).await;
         let mut result = result.map_err(|error| core.note(error))?.into_iter();
@@ -159,7 +160,7 @@ impl Section {
     }
 
     async fn commit(self) -> Result<(), Error> {
-        if self.writes.is_empty() {
+        if self.writes.is_empty() && !self.guard.is_job {
             return self.guard.release().await;
         }
         if self.guard.mode == Mode::Shared {

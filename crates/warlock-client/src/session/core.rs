@@ -31,6 +31,9 @@ const NODE_TIMEOUT_PARTS: u32 = 8;
 /// How long a stray grant may take to turn out as one that was released before its event came.
 const STRAY_DELAY: Duration = Duration::from_millis(100);
 
+/// The longest reason that the cluster accepts.
+const REASON_BYTES_MAX: usize = 1024;
+
 /// What the handles of a session and its tasks share.
 pub(crate) struct Core {
     pub(crate) id: SessionId,
@@ -162,7 +165,7 @@ impl Core {
                 // Only the end of the session frees such a lock.
                 if self.stream.requests.are_all_stuck() {
                     self.lease().end(Loss::Ended, "its user may not release its locks");
-                    let _or_by_its_ttl = self.close().await;
+                    let _or_by_its_ttl = self.close("denied: the user may not release").await;
                 }
             } else if !error.is_passing() && self.lease().remaining().is_err() {
                 break;
@@ -172,13 +175,22 @@ impl Core {
         None
     }
 
-    /// Ends the session. Runs on the keeper's thread.
-    pub(super) async fn close(&self) -> Result<(), Error> {
+    /// Ends the session, with a `reason` for the history of its locks. Runs on the keeper's thread.
+    pub(super) async fn close(&self, reason: &str) -> Result<(), Error> {
         self.is_closing.store(true, Ordering::Relaxed);
         let close = Command::new("SESSION.CLOSE").arg(self.id.to_string());
+        let close = close.args(["REASON", &reason[..reason.floor_char_boundary(REASON_BYTES_MAX)]]);
         match self.renewer.repeat(&close).await.result.map_err(Error::or_loss) {
             Ok(_) | Err(Error::Lost(_)) => Ok(()),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Why the session is closed, if that happens now.
+    pub(super) fn close_reason(&self) -> String {
+        match self.lease().remaining() {
+            Err(Loss::Unconfirmed) => format!("outage: {}", self.lease().cause()),
+            Ok(_) | Err(_) => "shutdown: the program has closed its session".to_owned(),
         }
     }
 

@@ -78,13 +78,23 @@ impl Session {
     /// # Errors
     /// If the cluster did not confirm it. The session then ends with its TTL.
     pub async fn close(&self) -> Result<(), Error> {
+        let reason = self.0.current().close_reason();
+        self.close_with_reason(reason).await
+    }
+
+    /// As [`close`](Self::close). The history shows the first 1,024 bytes of `reason` for each lock
+    /// that is still held.
+    ///
+    /// # Errors
+    /// As for `close`.
+    pub async fn close_with_reason(&self, reason: String) -> Result<(), Error> {
         let core = {
             let current = self.0.current();
             self.0.is_closed.send_replace(true);
             Arc::clone(&current)
         };
         core.begin_closing();
-        self.0.first.keeper.run(async move { core.close().await }).await
+        self.0.first.keeper.run(async move { core.close(&reason).await }).await
     }
 
     /// The session id, as for `SET key value SESSION id`. Take locks by [`lock`](Self::lock) only:
@@ -172,8 +182,9 @@ impl fmt::Debug for Session {
 
 /// Closes a session in the background. If that fails, the session ends with its TTL.
 fn close_later(core: &Arc<Core>) {
+    let reason = core.close_reason();
     if core.begin_closing() {
         let closing = Arc::clone(core);
-        core.keeper.runtime.spawn(async move { closing.close().await });
+        core.keeper.runtime.spawn(async move { closing.close(&reason).await });
     }
 }

@@ -58,6 +58,8 @@ pub(crate) struct Status {
     ended: Option<End>,
     /// The request may have left the queue, so a waiter must repeat it.
     pub(crate) must_repeat: bool,
+    /// The request has left the queue because another holder has done its job.
+    pub(crate) is_done: bool,
     /// The user lacks the right to release or to cancel it.
     pub(super) is_stuck: bool,
 }
@@ -105,6 +107,14 @@ impl Requests {
             Some(status) => status.send_modify(|status| status.enter_grant(grant, values)),
             None => self.add_stray(&mut table, owner),
         }
+    }
+
+    /// Another holder has done the job of a waiting request.
+    pub(super) fn skipped(&self, owner: &str) {
+        if let Some(status) = self.table().known.get(owner) {
+            status.send_modify(|status| status.is_done = true);
+        }
+        self.ended(owner, None);
     }
 
     /// A waiting request was withdrawn, or a grant has had this `end`.

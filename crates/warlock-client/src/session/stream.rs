@@ -69,6 +69,7 @@ impl Stream {
                 grant,
                 values.map(GrantValues::read).unwrap_or_default(),
             ),
+            "withdrawn" if cause == "done" => self.requests.skipped(&owner),
             "withdrawn" => self.requests.ended(&owner, None),
             "ended" => {
                 let (loss, cause) = describe(&cause, &text(by)?, &text(reason)?);

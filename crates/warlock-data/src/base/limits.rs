@@ -329,7 +329,7 @@ pub const NAMES_PER_CLAIM: usize = 32;
 /// Limit (locks): Holders and waiters of one lock. A further request gets `-ERR`.
 pub const CLAIMS_PER_NAME: u64 = 10_000;
 
-/// Limit (locks): TTL of a lock or a session. The request gets `-ERR`.
+/// Limit (locks): TTL of a lock or a session, and the period of `ONCE`. The request gets `-ERR`.
 pub const LOCK_TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// Limit (once): Bytes of a reply that `SESSION.ONCE` keeps, in RESP3. Only the first attempt gets
@@ -399,6 +399,9 @@ pub const LOCK_PAGE_ROWS: usize = 200;
 
 /// Records that one such page looks at.
 pub const LOCK_PAGE_WORK: u64 = 4000;
+
+/// Milliseconds for which the waiters of a run find its mark, also if its period is over.
+pub const MARK_KEPT_MS: u64 = 60_000;
 
 /// Milliseconds for which the end of a lock request is remembered. An older request is refused.
 pub const ENDING_KEPT_MS: u64 = 60_000;

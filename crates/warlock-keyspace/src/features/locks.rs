@@ -13,7 +13,7 @@
 //! Sessions   'S' number   a `Session`, and its user
 //!            'B' number   sorted set: the claims of that session
 //!            'I'          sorted set: the sessions, by their number
-//! Claims     'R' number   a `Claim`, its user, and whether it has a longest hold
+//! Claims     'R' number   a `Claim`, its user, its period, and whether it has a longest hold
 //!            'Q'          sorted set: the claims that wait, by their number
 //! Queues     'L' name     string: token and owner of the only claim; or a
 //!                         sorted set: owners, by the number of their claim; negative once admitted
@@ -24,6 +24,8 @@
 //!            'K' number   list: the kept replies of that session, oldest first
 //!            'A'          sorted set: sessions, by the log time of their oldest kept reply
 //!            'U'          the bytes of all kept replies
+//! Marks      'M' name     a `Mark`, and its user
+//!            'E'          sorted set: the marked names, by the log time of their removal
 //! Counters   'C'          the last number, and the count of waiters
 //! Deadlines  'T'          the `Reprieve`
 //!            'D'          before feature version 4, sorted set: 'R' and 'S' keys, by their end
@@ -40,6 +42,7 @@ mod derived;
 mod endings;
 mod grants;
 mod invariants;
+mod marks;
 mod notices;
 mod outage;
 mod owners;
@@ -65,6 +68,7 @@ pub use self::derived::{load, upgrade};
 pub use self::endings::Endings;
 pub use self::grants::{Acquired, Grants, withdraw_queued};
 pub use self::invariants::{LockChecks, assert_invariants};
+pub use self::marks::{MARK, Mark, Marks};
 pub use self::notices::EndReport;
 pub use self::outage::excuse_outage;
 pub(crate) use self::owners::{count_held, end_held};

@@ -70,6 +70,8 @@ pub const RECORDS: &[(usize, Keys, &str)] = &[
     (LOCKS, Keys::Tagged(b'K'), "kept replies"),
     (LOCKS, Keys::Tagged(b'A'), "ages of kept replies"),
     (LOCKS, Keys::Tagged(b'U'), "bytes of kept replies"),
+    (LOCKS, Keys::Tagged(b'M'), "mark of a lock"),
+    (LOCKS, Keys::Tagged(b'E'), "index of marks"),
     (LOCKS, Keys::Tagged(b'F'), "forced locks"),
     (LOCKS, Keys::Tagged(b'T'), "reprieve of leases"),
     (LOCKS, Keys::Tagged(b'W'), "clients of a sweep"),

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use warlock_checkers::actors::etcd::Calls;
-use warlock_checkers::actors::{Actor, Journal, Pace, Phase, Role, SingleCall, Step};
+use warlock_checkers::actors::{Actor, HolderLog, Journal, Pace, Phase, Role, SingleCall, Step};
 use warlock_checkers::check::Violation;
 use warlock_checkers::ledger::{Act, Answer, Ledger, Request};
 use warlock_checkers::random::Random;
@@ -169,6 +169,7 @@ impl ClientActors {
                     || profile.weights.upgrade > 0,
                 has_close_reasons: true,
                 keeps_streams: seed.is_multiple_of(2),
+                holders: HolderLog::with_jobs(seed.is_multiple_of(3)),
                 etcd: Calls::new(profile.cast.overflows),
                 ..Journal::default()
             },
@@ -422,6 +423,7 @@ impl World {
         counters.holds_forced = holders.holds_forced;
         counters.holds_overdue = holders.holds_overdue;
         counters.grants_with_values = holders.grants_with_values;
+        counters.jobs_skipped = holders.jobs_skipped;
         counters.lock_waits_ended = holders.waits_timed_out;
         counters.sessions_over = holders.sessions_over;
         (counters.commits, counters.commits_aborted) = (holders.commits, holders.commits_aborted);

@@ -347,6 +347,8 @@ counters! {
     holds_overdue,
     /// Grants that brought the value of a key.
     grants_with_values,
+    /// Requests that were skipped because their job was done.
+    jobs_skipped,
     /// Timeouts of waits that streams pushed.
     lock_waits_ended,
     /// Ends of sessions that streams pushed.

@@ -63,14 +63,14 @@ pub(super) fn answer(
         return refuse(error.clone());
     }
     call.answer(scope, executor, reply, |scope, executor, reply| {
-        let permits = match release::check(&mut Step::new(scope, *lock, reply)) {
-            Ok(Some(claim)) => claim.permits,
+        let hold = match release::check(&mut Step::new(scope, *lock, reply)) {
+            Ok(Some(hold)) => hold,
             Ok(None) => return write_status("FENCED", 0, reply),
             Err(error) => return Abort::of(0, &error, NAME).write(reply),
         };
         let position = reply.position();
         let outcome = Abort::decode(refusal).and(denial).and_then(|()| {
-            if permits == SHARED && !writes.is_empty() {
+            if hold.1.permits == SHARED && !writes.is_empty() {
                 return Err(Abort { position: 1, error: UNDER_SHARED.to_owned() });
             }
             admit(scope, executor, &parts[..writes.len()])?;
@@ -79,12 +79,13 @@ pub(super) fn answer(
         if executor.scripts.is_deferred() {
             return;
         }
-        if let Err(abort) = outcome {
+        if let Err(abort) = &outcome {
             reply.take_back_to(position);
             abort.write(reply);
         }
         scope.budget = Budget::of(TRANSACTION_WORK_MAX);
-        release::after_commit(&mut Step::new(scope, *lock, reply), serial.session());
+        let committed = (matches!(outcome, Ok(true)) || mutant!(FailureMarked)).then_some(&hold);
+        release::after_commit(&mut Step::new(scope, *lock, reply), serial.session(), committed);
     })
 }
 
@@ -134,14 +135,15 @@ fn admit(scope: &mut Scope<'_>, executor: &Executor, writes: &[Part<'_>]) -> Res
     Ok(())
 }
 
-/// Executes the writes, and replies their results unless they are undone.
+/// Executes the writes, and replies their results unless they are undone. Returns whether all of
+/// them have succeeded.
 #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
 fn write_all(
     scope: &mut Scope<'_>,
     executor: &mut Executor,
     writes: &[Part<'_>],
     reply: &mut ReplyWriter<'_>,
-) -> Result<(), Abort> {
+) -> Result<bool, Abort> {
     let start = reply.position();
     write_status("COMMITTED", 1, reply);
     let results_start = reply.position();
@@ -154,7 +156,7 @@ fn write_all(
         reply.integer(position.cast_signed());
         reply.encoded(&results);
     }
-    Ok(())
+    Ok(failed.is_none())
 }
 
 /// Stops at a write that fails. If the backend cannot undo, it goes on and returns the position of

@@ -134,7 +134,7 @@ pub(crate) static EARLIER: &[Differences] = &[
         missing_commands: &["session.call", "session.watch"],
         missing_directives: &["SIZE"],
         missing_settings: &[],
-        lengths: &[("lock.release", 3), ("session.renew", 2)],
+        lengths: &[("lock.release", 3), ("session.close", 2), ("session.renew", 2)],
         summaries: &[],
     },
 ];

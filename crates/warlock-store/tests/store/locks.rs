@@ -4,6 +4,7 @@ mod calls;
 mod commits;
 mod delays;
 mod grant_values;
+mod marks;
 mod once;
 mod pages;
 mod streams;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::sleep;
-use warlock_client::{Client, Error, Guard, Loss, Session, Token};
+use warlock_client::{Client, Error, Guard, Loss, Session, Token, Turn};
 
 use super::channel::now;
 use super::legacy;
@@ -32,6 +32,14 @@ pub(super) enum Grant {
     Legacy(legacy::Grant),
 }
 
+/// How a wait has ended.
+pub(super) enum Outcome {
+    Granted(Grant),
+    Busy,
+    /// A run has succeeded within `--once-in`.
+    Done,
+}
+
 impl Holder {
     /// Opens a session. That takes no longer than `--wait`, unless the wait is short.
     pub(super) async fn open(request: &LockRequest, client: &Client) -> Result<Self, Error> {
@@ -43,14 +51,14 @@ impl Holder {
             opened = client.session_within(request.ttl, needed).await;
         }
         match opened {
-            Err(error) if error.needs_upgrade() => {
+            Err(error) if error.needs_upgrade() && request.once_in.is_none() => {
                 Ok(Self::Legacy(legacy::Session::new(client.clone(), request.ttl)))
             }
             opened => opened.map(Self::Current),
         }
     }
 
-    /// Waits for the lock until `end`, by [`now`]. `None` if it is busy.
+    /// Waits for the lock until `end`, by [`now`].
     ///
     /// The longest hold of the grant exceeds `--max-hold` by the time between SIGTERM and the end
     /// of a grant. So the program is dead before the cluster frees the lock.
@@ -59,13 +67,14 @@ impl Holder {
         request: &LockRequest,
         end: Option<Duration>,
         output: &Output,
-    ) -> Result<Option<Grant>, Error> {
+    ) -> Result<Outcome, Error> {
         let warning = request.ttl / WARNING_PARTS;
         let max_hold = request.max_hold.map(|limit| limit.saturating_add(warning));
         let session = match self {
             Self::Current(session) => session,
             Self::Legacy(session) => {
-                return Ok(session.acquire(request, end, max_hold).await?.map(Grant::Legacy));
+                let grant = session.acquire(request, end, max_hold).await?;
+                return Ok(grant.map_or(Outcome::Busy, |it| Outcome::Granted(Grant::Legacy(it))));
             }
         };
         let lock = session.lock(&request.name).permits(request.permits.unwrap_or(1));
@@ -74,10 +83,15 @@ impl Holder {
         let mut is_reported = false;
         loop {
             let limit = end.map_or(Duration::MAX, |end| end.saturating_sub(now()));
-            let mut waiting = std::pin::pin!(lock.wait_for(limit));
-            let guard = loop {
+            let mut waiting = std::pin::pin!(async {
+                match request.once_in {
+                    Some(period) => lock.wait_once(period, limit).await,
+                    None => Ok(lock.wait_for(limit).await?.map_or(Turn::Busy, Turn::Granted)),
+                }
+            });
+            let turn = loop {
                 tokio::select! {
-                    guard = &mut waiting => break guard?,
+                    turn = &mut waiting => break turn?,
                     _ = session.lost(), if !is_reported => {
                         let text = "the session could not be renewed, and its queue position is \
                                     lost: queueing again when the cluster responds";
@@ -86,12 +100,16 @@ impl Holder {
                     }
                 }
             };
-            let Some(guard) = guard else { return Ok(None) };
+            let guard = match turn {
+                Turn::Granted(guard) => guard,
+                Turn::Busy => return Ok(Outcome::Busy),
+                Turn::Done => return Ok(Outcome::Done),
+            };
             if guard.remaining() > warning
                 || limit.is_zero()
                 || guard.ending(warning).await == Loss::HeldTooLong
             {
-                return Ok(Some(Grant::Current(guard)));
+                return Ok(Outcome::Granted(Grant::Current(guard)));
             }
             drop(guard);
             sleep(REQUEUE_PAUSE).await;
@@ -105,6 +123,12 @@ impl Holder {
         grant: Option<Grant>,
         loss: Option<Loss>,
     ) -> Result<(), Error> {
+        let outage = match (&grant, loss) {
+            (Some(Grant::Current(guard)), Some(loss @ Loss::Unconfirmed)) => {
+                Some(guard.explain(loss))
+            }
+            _ => None,
+        };
         let mut kept = None;
         let _or_with_the_session = match (grant, loss) {
             (Some(Grant::Current(guard)), None) => guard.release().await,
@@ -119,6 +143,9 @@ impl Holder {
             }
         };
         let closed = match self {
+            Self::Current(session) if let Some(cause) = outage => {
+                session.close_with_reason(format!("outage: {cause}")).await
+            }
             Self::Current(session) => session.close().await,
             Self::Legacy(session) => session.close().await,
         };
@@ -128,7 +155,13 @@ impl Holder {
 }
 
 impl Grant {
-    pub(super) const fn token(&self) -> Token {
+    /// Records that the job of `--once-in` has succeeded, and releases the lock.
+    pub(super) async fn succeed(self) -> Result<(), Error> {
+        let Self::Current(guard) = self else { unreachable!("--once-in needs feature version 7") };
+        guard.section(async |_| Ok(())).await
+    }
+
+    pub(super) fn token(&self) -> Token {
         match self {
             Self::Current(guard) => guard.token(),
             Self::Legacy(grant) => grant.token,

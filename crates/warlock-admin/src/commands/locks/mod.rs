@@ -7,6 +7,7 @@ mod history;
 mod hold;
 mod holder;
 mod legacy;
+mod marks;
 mod program;
 mod run;
 mod start;
@@ -42,13 +43,17 @@ pub(super) async fn run(
         LockAction::Locks { pattern } => {
             let client = ready_node(client).await?;
             let native = client.locks(pattern).await?;
-            show_locks(&native, &etcd::visible(&client, pattern, output).await?, output);
+            let marked = marks::list(&client, pattern).await?;
+            show_locks(&native, &marked, &etcd::visible(&client, pattern, output).await?, output);
         }
         LockAction::History(request) => {
             history::run(request, &ready_node(client).await?, output).await?;
         }
         LockAction::Sessions => show_sessions(&ready_node(client).await?.sessions().await?, output),
-        LockAction::ForceUnlock { name, reason, token } => {
+        LockAction::ForceUnlock { name, reason, mark: true, .. } => {
+            marks::clear(&ready_node(client).await?, name, reason, output).await?;
+        }
+        LockAction::ForceUnlock { name, reason, token, mark: false } => {
             let client = ready_node(client).await?;
             let forced = match token {
                 None => client.force(name, reason).await?,
@@ -100,7 +105,7 @@ async fn force_token(
     })
 }
 
-fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
+fn show_locks(locks: &[LockInfo], marked: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
     if output.json {
         let object = |lock: &LockInfo| {
             let (holders, waiters) = (objects(&lock.holders), objects(&lock.waiters));
@@ -110,6 +115,9 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
         let mut all = json!({ "locks": Vec::from_iter(locks.iter().map(object)) });
         if !of_etcd.is_empty() {
             all["etcd_locks"] = json!(of_etcd);
+        }
+        if !marked.is_empty() {
+            all["marks"] = marked.iter().filter_map(marks::object).collect();
         }
         return output.print_json(&all);
     }
@@ -144,6 +152,7 @@ fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
             ]);
         }
     }
+    marked.iter().filter_map(marks::row).for_each(|row| table.add_row(row));
     output.print_text(&render_by_first(&table, &["TTL", "MODE"]));
 }
 

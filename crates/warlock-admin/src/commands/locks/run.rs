@@ -13,7 +13,7 @@ use warlock_resp::text::escape;
 
 use super::channel::{Report, now};
 use super::hold::Hold;
-use super::holder::{FAILOVER_MAX, Grant, Holder, WARNING_PARTS};
+use super::holder::{FAILOVER_MAX, Grant, Holder, Outcome, WARNING_PARTS};
 use super::program::Program;
 use super::watchdog::FORWARDED;
 use crate::cli::LockRequest;
@@ -29,6 +29,8 @@ const EXPLANATION_MAX: Duration = Duration::from_millis(500);
 /// How the program has ended.
 enum Ending {
     Finished(ExitCode),
+    /// The program of `--once-in` has exited with 0.
+    Succeeded,
     /// The lock was lost, with a message that says why.
     Stopped(Loss, String),
 }
@@ -60,14 +62,22 @@ pub(super) async fn run(
     output.progress_end();
     let (mut held, mut loss) = (None, None);
     let result = match waited {
-        Ok(Ok(None)) => Err(not_granted(request, &client, usual).await),
-        Ok(Ok(Some(grant))) => {
+        Ok(Ok(Outcome::Busy)) => Err(not_granted(request, &client, usual).await),
+        Ok(Ok(Outcome::Done)) => {
+            // Cron mails any output, so only --json reports a skip.
+            if output.json {
+                output.remark("", &json!({ "lock": request.name, "skipped": true }));
+            }
+            Ok(ExitCode::SUCCESS)
+        }
+        Ok(Ok(Outcome::Granted(grant))) => {
             let grant = held.insert(grant);
             if output.json {
                 output.remark("", &json!({ "lock": request.name, "token": grant.token().0 }));
             }
             match supervise(request, grant, &mut signals, output).await {
                 Ok(Ending::Finished(code)) => Ok(code),
+                Ok(Ending::Succeeded) => record_success(held.take().expect("it is held")).await,
                 Ok(Ending::Stopped(reason, why)) => {
                     Err(stopped(grant, *loss.insert(reason), &why, usual).await)
                 }
@@ -149,6 +159,7 @@ async fn supervise(
     let (reason, why) = loss.unwrap_or_else(|| (Loss::Unconfirmed, Loss::Unconfirmed.to_string()));
     let message = match outcome.map_err(|error| not_started(&error))? {
         _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
+        Some(0) if !is_lost && request.once_in.is_some() => return Ok(Ending::Succeeded),
         Some(status) if !is_lost => {
             if let Some(why) = hold.linger(grant, signals).await {
                 let text = format!("the program has ended, but --min-hold was cut short: {why}");
@@ -159,6 +170,15 @@ async fn supervise(
         _ => format!("the program was stopped: {why}"),
     };
     Ok(Ending::Stopped(reason, message))
+}
+
+async fn record_success(grant: Grant) -> Result<ExitCode, Failure> {
+    grant.succeed().await.map(|()| ExitCode::SUCCESS).map_err(|error| {
+        let message = format!("the program has succeeded, but that may not be recorded: {error}");
+        Failure::new(Failure::from(error).code, message).advise(
+            "Another caller may run it again. `warlock-admin locks` shows whether it is done.",
+        )
+    })
 }
 
 /// The failure after a loss. It also says if the user has lost the right to the lock.

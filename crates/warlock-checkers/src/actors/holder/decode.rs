@@ -15,6 +15,7 @@ impl HolderLog {
                 Reply::Snapshot(self.decode_snapshot(fields)?)
             }
             (Command::Acquire { .. }, Value::Simple(text)) if text == "QUEUED" => Reply::Queued,
+            (Command::Acquire { .. }, Value::Simple(text)) if text == "DONE" => Reply::Skipped,
             (Command::Acquire { .. } | Command::Cancel { .. }, Value::Null) => Reply::Nil,
             (Command::Acquire { request, .. }, _)
                 if self.requests[request].hold_ms.is_some() || reads_with_grant(request) =>
@@ -42,6 +43,7 @@ impl HolderLog {
         let cause = match text(cause)? {
             "timeout" => Some(Cause::Timeout),
             "cancelled" => Some(Cause::Cancelled),
+            "done" => Some(Cause::Done),
             "released" => Some(Cause::Released),
             "overdue" => Some(Cause::Overdue),
             "forced" if !text(by)?.is_empty() => text(reason)?.parse().ok().map(Cause::Forced),

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::Section;
+use super::{LOCKS, Section, reads_with_grant};
+
+/// By lock. Many runs outlast the first period.
+const PERIODS_MS: [u64; LOCKS] = [100, 1500];
 
 /// The record of all holders of a run.
 #[derive(Debug, Default)]
@@ -18,6 +21,8 @@ pub struct HolderLog {
     pub(crate) received: Vec<Received>,
     /// The marks in the string of a lock that came with a grant, by the index of that message.
     pub(crate) grant_values: BTreeMap<usize, Vec<usize>>,
+    /// Whether some requests are for jobs that run once in a period.
+    pub(crate) has_jobs: bool,
 }
 
 /// A request for a lock, however often it is sent.
@@ -83,6 +88,8 @@ pub(crate) enum Reply {
     Done,
     Nil,
     Queued,
+    /// The job of the request is done.
+    Skipped,
     Fenced,
     NoSession,
     /// A session, a log time or a count.
@@ -126,6 +133,8 @@ pub(crate) enum Change {
 pub(crate) enum Cause {
     Timeout,
     Cancelled,
+    /// Another holder has done the job of the request.
+    Done,
     Released,
     Overdue,
     /// By the command with this index.
@@ -147,9 +156,22 @@ pub struct HolderTally {
     pub sessions_over: u64,
     pub commits: u64,
     pub commits_aborted: u64,
+    pub jobs_skipped: u64,
 }
 
 impl HolderLog {
+    /// An empty log, for a run in which holders do or do not ask to run jobs once in a period.
+    #[must_use]
+    pub fn with_jobs(has_jobs: bool) -> Self {
+        Self { has_jobs, ..Self::default() }
+    }
+
+    /// The period of a request, if it is for a job. All jobs of a lock have the same period.
+    pub(crate) fn period_ms(&self, request: usize) -> Option<u64> {
+        let LockRequest { lock, is_shared, .. } = self.requests[request];
+        (self.has_jobs && reads_with_grant(request) && !is_shared).then_some(PERIODS_MS[lock])
+    }
+
     /// Counts the messages of each kind.
     #[must_use]
     pub fn tally(&self) -> HolderTally {
@@ -162,11 +184,13 @@ impl HolderLog {
                 }
                 Message::Reply(_, Reply::Committed(_)) => &mut tally.commits,
                 Message::Reply(_, Reply::Aborted(_)) => &mut tally.commits_aborted,
+                Message::Reply(_, Reply::Skipped) => &mut tally.jobs_skipped,
                 Message::Push(_, Change::Granted(_)) => &mut tally.grants_pushed,
                 Message::Push(_, Change::Over(_)) => &mut tally.sessions_over,
                 Message::Push(_, change) => match change.cause() {
                     Some(Cause::Forced(_)) => &mut tally.holds_forced,
                     Some(Cause::Overdue) => &mut tally.holds_overdue,
+                    Some(Cause::Done) => &mut tally.jobs_skipped,
                     Some(Cause::Timeout) => &mut tally.waits_timed_out,
                     Some(_) | None => continue,
                 },

@@ -113,7 +113,7 @@ fn until(bound: &TtlBound, from_ns: u64, span_ms: u64) -> u64 {
 }
 
 /// The log time in a reply, and the index of its command.
-fn log_time(log: &HolderLog, message: &Message) -> Option<(u64, usize)> {
+pub(super) fn log_time(log: &HolderLog, message: &Message) -> Option<(u64, usize)> {
     let Message::Reply(sent, reply) = message else { return None };
     match (log.sent[*sent].command, reply) {
         (Command::Renew { .. }, Reply::Number(time_ms)) => Some((*time_ms, *sent)),
@@ -123,7 +123,7 @@ fn log_time(log: &HolderLog, message: &Message) -> Option<(u64, usize)> {
 }
 
 /// The index of each attempt of a request, and its limit. 0 stands for none.
-fn attempts(log: &HolderLog, of: usize) -> impl Iterator<Item = (usize, u64)> {
+pub(super) fn attempts(log: &HolderLog, of: usize) -> impl Iterator<Item = (usize, u64)> {
     log.sent.iter().enumerate().filter_map(move |(index, sent)| {
         let Command::Acquire { request, queue_ms } = sent.command else { return None };
         (request == of).then_some((index, queue_ms.unwrap_or(0)))

@@ -124,7 +124,7 @@ pub fn revoke(scope: &mut Scope<'_>, id: i64, may_force: bool) -> Outcome {
             locks.rights().own_session_to_end(number)
         };
         session?.ok_or(NOT_FOUND)?;
-        locks.sweeps().close(number).map(drop)
+        locks.sweeps().close(number, b"").map(drop)
     })
 }
 

@@ -8,7 +8,7 @@ use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 
 use super::queues::Place;
-use super::{Locks, Word};
+use super::{EndReport, Locks, Word};
 use crate::keyspace::locks::changes::HoldEnd;
 
 pub(super) struct Admission<'s, 'a> {
@@ -75,6 +75,12 @@ impl Admission<'_, '_> {
                 let is_withdrawn = claim.deadline_ms == Some(0);
                 let end = if is_withdrawn { HoldEnd::Expired } else { HoldEnd::SessionExpired };
                 locks.grants().leave(number, &claim, end.into(), &mut self.freed)?;
+            }
+            (Some(0), None)
+                if locks.marks().covers(&claim, Some(number))? && !mutant!(WaiterIgnoresMark) =>
+            {
+                let end = EndReport { is_skipped: true, ..EndReport::default() };
+                locks.grants().leave(number, &claim, end, &mut self.freed)?;
             }
             (Some(0), None) => _ = locks.grants().hand_over(number, &mut claim)?,
             (missing, client) => {

@@ -41,8 +41,10 @@ pub struct Claim {
     /// Who made it. It is stored behind the record.
     #[wincode(skip(default_val = User::ANONYMOUS))]
     pub user: User,
-    /// `ttl_ms` limits the hold: nothing extends the grant, which ends as overdue. A claim with
-    /// this mark has one byte behind its user.
+    /// The period in which its job [runs once](super::Marks). It is stored behind the user.
+    #[wincode(skip)]
+    pub period_ms: Option<u64>,
+    /// `ttl_ms` limits the hold: nothing extends the grant, which ends as overdue.
     #[wincode(skip)]
     pub has_longest_hold: bool,
 }
@@ -58,7 +60,12 @@ impl Claim {
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut claim: Self = wincode::deserialize_from(&mut bytes).ok()?;
         if bytes.len() % size_of::<u64>() == 1 {
-            (claim.has_longest_hold, bytes) = (true, &bytes[..bytes.len() - 1]);
+            let flags = *bytes.split_off_last()?;
+            claim.has_longest_hold = flags & HAS_LONGEST_HOLD != 0;
+            if flags & HAS_PERIOD != 0 {
+                let (rest, period) = bytes.split_last_chunk()?;
+                (claim.period_ms, bytes) = (Some(u64::from_le_bytes(*period)), rest);
+            }
         }
         claim.user = user_in(bytes)?;
         Some(claim)
@@ -156,8 +163,13 @@ impl Claims<'_, '_> {
     /// Stores a claim whose record has the deadline `old_ms`. It must wait if that one does.
     pub(super) fn replace(&mut self, number: u64, old_ms: Option<u64>, claim: &Claim) -> Outcome {
         let mut record = encoded_with_user(claim, claim.user);
-        if claim.has_longest_hold {
-            record.push(1);
+        let mut flags = if claim.has_longest_hold { HAS_LONGEST_HOLD } else { 0 };
+        if let Some(period_ms) = claim.period_ms {
+            record.extend_from_slice(&period_ms.to_le_bytes());
+            flags |= HAS_PERIOD;
+        }
+        if flags != 0 {
+            record.push(flags);
         }
         self.locks.records().put(&numbered(CLAIM, number), &record);
         self.locks.deadlines().change(Lease::Claim(number), old_ms, claim.deadline_ms)
@@ -216,6 +228,10 @@ impl Claims<'_, '_> {
         claim.session.map_or(Ok(()), |id| self.locks.sessions().list_claim(id, number, is_entered))
     }
 }
+
+/// The bits of the last byte of a record. A claim without any of them lacks that byte.
+const HAS_LONGEST_HOLD: u8 = 1;
+const HAS_PERIOD: u8 = 2;
 
 /// What a claim, and each of its names, takes beside the words in it.
 const CLAIM_BYTES: usize = 256;

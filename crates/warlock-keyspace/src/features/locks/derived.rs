@@ -6,7 +6,7 @@ use warlock_data::base::version::{Feature, Version};
 
 use super::admission::reconsider_semaphores;
 use super::deadlines::{LeaseRecord, lease_in};
-use super::{LINE, Locks, WHOLE};
+use super::{LINE, Locks, Mark, WHOLE};
 use crate::keyspace::Keyspace;
 use crate::keyspace::locks::deadlines::{Lease, LockDeadlines};
 use crate::keyspace::locks::holdings::{HoldingChange, LockHoldings};
@@ -61,6 +61,10 @@ impl Derived {
         let hasher = locks.scope.hasher;
         locks.records().visit(|item| {
             tally.lines += u64::from(item.key().first() == Some(&LINE));
+            if let Some((_, mark)) = Mark::of_item(item) {
+                tally.marks += 1;
+                holdings.apply(HoldingChange::Claims(mark.user, 1));
+            }
             let Some(LeaseRecord { lease, due_ms, user, claim }) = lease_in(item) else {
                 return;
             };

@@ -23,6 +23,8 @@ pub enum Acquired {
     Token(u64),
     /// Its claim has this number.
     Waits(u64),
+    /// Its job has succeeded within the period.
+    Done,
     Nothing,
 }
 
@@ -68,6 +70,7 @@ impl Grants<'_, '_> {
             && let Some(name) = self.locks.queues().free(name)?
             && self.require_quota(claim).is_ok()
             && self.require_memory().is_ok()
+            && !self.locks.marks().covers(claim, None)?
         {
             // Most locks are free, and then there is no earlier claim to look at.
             self.locks.endings().refuse_if_late(claim)?;
@@ -165,7 +168,7 @@ impl Grants<'_, '_> {
             }
         }
         match is_waiting {
-            true => self.locks.notices().withdrawn(claim, end.cause, ran_out_ms.is_some()),
+            true => self.locks.notices().withdrawn(claim, end, ran_out_ms.is_some()),
             false if is_forced => self.locks.notices().ended(number, claim, HoldEnd::Forced.into()),
             false => self.locks.notices().ended(number, claim, end),
         }
@@ -182,6 +185,9 @@ impl Grants<'_, '_> {
                 return self.repeat((number, old), claim, may_wait);
             }
             self.withdraw(number, &old)?;
+        }
+        if self.locks.marks().covers(claim, None)? {
+            return Ok(Acquired::Done);
         }
         let are_tries_free = self.locks.has(Feature::FreeTries);
         if !are_tries_free {
@@ -216,7 +222,7 @@ impl Grants<'_, '_> {
     ) -> Outcome<Acquired> {
         self.locks.rights().require_own_claim(&old)?;
         let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some(), it.has_longest_hold);
-        if old.names != new.names || terms(&old) != terms(new) {
+        if old.names != new.names || old.period_ms != new.period_ms || terms(&old) != terms(new) {
             return Err(OTHER_TERMS);
         }
         self.locks.endings().refuse_if_late(new)?;

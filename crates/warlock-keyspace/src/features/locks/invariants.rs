@@ -73,6 +73,8 @@ fn check_parts(locks: &mut Locks<'_, '_>) -> Outcome {
     check_queues(locks, &claims)?;
     check_waiting(locks, &claims)?;
     check_sessions(locks, &claims)?;
+    let marks = locks.scope.state().lock_tally.marks;
+    assert_eq!(locks.marks().indexed()?, marks, "locks: the length of the index of marks");
     check_stored_deadlines(locks)
 }
 

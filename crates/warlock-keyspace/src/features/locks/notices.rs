@@ -14,10 +14,12 @@ use crate::keyspace::visibility::{LOCK_CHANNEL, Named};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EndReport<'r> {
     pub cause: HoldEnd,
-    /// The text that the holder has given with its release.
+    /// The text that the holder has given with its release, or when it closed its session.
     pub reason: &'r [u8],
     /// A command that names the session of the hold reports the end in its reply.
     pub is_replied: bool,
+    /// The claim has waited, and another one has done its job meanwhile.
+    pub is_skipped: bool,
 }
 
 impl From<HoldEnd> for EndReport<'_> {
@@ -67,12 +69,13 @@ impl Notices<'_> {
     }
 
     /// Reports the end of a claim that was not granted.
-    pub(super) fn withdrawn(&mut self, claim: &Claim, end: HoldEnd, has_timed_out: bool) {
+    pub(super) fn withdrawn(&mut self, claim: &Claim, end: EndReport<'_>, has_timed_out: bool) {
         self.call(claim.client);
         if let Some(session) = self.streamed(claim, false) {
-            let cause = match end {
+            let cause = match end.cause {
                 _ if has_timed_out => "timeout",
-                HoldEnd::SessionExpired | HoldEnd::SessionClosed => end.name(),
+                _ if end.is_skipped => "done",
+                HoldEnd::SessionExpired | HoldEnd::SessionClosed => end.cause.name(),
                 HoldEnd::Released | HoldEnd::Expired | HoldEnd::Forced | HoldEnd::Overdue => {
                     "cancelled"
                 }

@@ -1,4 +1,4 @@
-//! Finds the claims and sessions of some users, to count or to end them.
+//! Finds the claims, marks and sessions of some users, to count or to end them.
 //!
 //! No index leads from a user to its records, so this reads all records if the users have any.
 
@@ -14,7 +14,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::app_usage::Resource;
 use crate::keyspace::locks::deadlines::Lease;
 
-/// Reports the accounted bytes of the claims, sessions and kept replies of `users`.
+/// Reports the accounted bytes of the claims, marks, sessions and kept replies of `users`.
 pub(crate) fn count_held(
     keyspace: &Keyspace,
     users: &BTreeSet<User>,
@@ -22,6 +22,9 @@ pub(crate) fn count_held(
 ) {
     let leases = leases_of(keyspace, users);
     let done = Locks::with(&mut keyspace.view(LOCKS), |locks| -> Outcome {
+        for (name, mark) in locks.marks().of_users(users)? {
+            add(mark.user, Resource::Locks, mark.accounted_bytes(&name));
+        }
         for lease in leases {
             match lease {
                 Lease::Claim(number) => {
@@ -42,10 +45,13 @@ pub(crate) fn count_held(
 }
 
 /// Ends the claims and closes the sessions of `users`. They are over at once, and the next batches
-/// remove them.
+/// remove them. It also removes their marks.
 pub(crate) fn end_held(keyspace: &mut Keyspace, users: &BTreeSet<User>) {
     let leases = leases_of(keyspace, users);
     let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| -> Outcome {
+        for (name, _) in locks.marks().of_users(users)? {
+            locks.marks().remove(&name)?;
+        }
         for lease in &leases {
             match *lease {
                 Lease::Claim(number) => {

@@ -12,7 +12,7 @@ use crate::keyspace::counts::LockCounts;
 
 #[derive(Clone, Copy, Default, Debug)]
 pub struct LockSummary {
-    /// When a claim or a session ends next, or waiters are due, in microseconds of log time.
+    /// When a claim, session or mark ends next, or waiters are due, in microseconds of log time.
     pub first_due_us: Option<u64>,
     pub counts: LockCounts,
     /// The last batch has left work for the next one.
@@ -41,7 +41,9 @@ impl LockSummary {
         });
         let postponed_us = postponed_since_ms(locks)?.map(in_us);
         let forced_us = (locks.scope.state().lock_tally.forced > 0).then_some(now_us);
-        let first_due_us = [expiry_us, postponed_us, forced_us].into_iter().flatten().min();
+        let mark_us = locks.marks().first_due()?.map(|(_, ms)| in_us(ms));
+        let first_due_us =
+            [expiry_us, postponed_us, forced_us, mark_us].into_iter().flatten().min();
         let is_behind = postponed_us.is_some() || first_due_us.is_some_and(|us| us <= now_us);
         let (counts, first_end_us) = (counts(locks)?, end_ms.map(in_us));
         Ok(Self { first_due_us, counts, is_behind, first_end_us, reprieve })

@@ -16,7 +16,7 @@ use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 
 use super::records::{encoded, number_of, numbered};
-use super::{Claim, Locks, WHOLE};
+use super::{Claim, EndReport, Locks, WHOLE};
 use crate::features::etcd::leases;
 use crate::features::shadows;
 use crate::keyspace::Keyspace;
@@ -26,8 +26,8 @@ use crate::keyspace::locks::deadlines::Lease;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::stats::Deadlines;
 
-/// Ends about `most` claims and sessions whose time is up, and continues to remove forced holders
-/// and to admit waiters. None of the three has to wait for the others.
+/// Ends about `most` claims and sessions whose time is up, continues to remove forced holders and
+/// to admit waiters, and removes the marks that are due. None of these has to wait for the others.
 pub fn expire(keyspace: &mut Keyspace, most: usize) {
     let mut run = |act: &dyn Fn(&mut Locks<'_, '_>) -> Outcome| {
         let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| {
@@ -39,6 +39,7 @@ pub fn expire(keyspace: &mut Keyspace, most: usize) {
     run(&|locks| locks.sweeps().remove_expired(most));
     run(&|locks| locks.sweeps().remove_forced());
     run(&|locks| locks.admission(BTreeSet::new()).resume());
+    run(&|locks| locks.marks().remove_due());
 }
 
 pub struct Sweeps<'s, 'a> {
@@ -67,7 +68,8 @@ impl Sweeps<'_, '_> {
     }
 
     /// Closes a session. Returns whether nothing is left of it; otherwise the sweep has its number.
-    pub fn close(&mut self, id: u64) -> Outcome<bool> {
+    pub fn close(&mut self, id: u64, reason: &[u8]) -> Outcome<bool> {
+        self.locks.scope.state_mut().lock_tally.close_reasons.insert(id, reason.into());
         self.dissolve(id, HoldEnd::SessionClosed, &mut { DISSOLVED_AT_ONCE })
     }
 
@@ -161,6 +163,9 @@ impl Sweeps<'_, '_> {
         }
         let has_expired = end == HoldEnd::SessionExpired;
         let renewed_ms = if has_expired { self.locks.sessions().note_expiry(id) } else { None };
+        let reason = self.locks.scope.state_mut().lock_tally.close_reasons.remove(&id);
+        let reason = reason.filter(|_| !has_expired).unwrap_or_default();
+        let report = EndReport { reason: &reason, ..end.into() };
         self.locks.sessions().mark_over(id, &mut session);
         let etcd_keys = leases::end(self.locks.scope, (id, &session.name), (end, renewed_ms))?;
         self.locks.add_work(KEY_WORK * etcd_keys);
@@ -180,7 +185,7 @@ impl Sweeps<'_, '_> {
                 self.locks.add_work(key_work);
             } else if let Some(&number) = self.locks.sessions().claims_of(id, 1)?.first() {
                 match self.locks.claims().get(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
-                    Some(claim) => self.locks.grants().end(number, &claim, end.into())?,
+                    Some(claim) => self.locks.grants().end(number, &claim, report)?,
                     None => self.locks.sessions().list_claim(id, number, false)?,
                 }
             } else {
@@ -191,6 +196,7 @@ impl Sweeps<'_, '_> {
             self.locks.scope.budget.charge(1);
             *most -= 1;
         }
+        self.locks.scope.state_mut().lock_tally.close_reasons.insert(id, reason);
         // It stays due, but behind all else that is: one large session is to hold up no other.
         let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.locks.scope.moment.log_ms() };
         let reprieve = self.locks.deadlines().reprieve()?;

@@ -59,7 +59,7 @@ pub struct EndedHold {
     pub renewed_ms: Option<u64>,
     /// Where the [words](push_word) of the batch have its owner, and then its names.
     pub words: Range<usize>,
-    /// The text that its holder has given with the release, if any.
+    /// The text that its holder has given with the release or with `SESSION.CLOSE`, if any.
     pub reason: Box<[u8]>,
 }
 

@@ -12,6 +12,7 @@ use crate::keyspace::state::State;
 
 #[derive(Debug, Default, PartialEq)]
 pub struct LockHoldings {
+    /// Claims and marks.
     pub(crate) claims: ByUser,
     /// Those of the claims that are not granted.
     pub(crate) queued: ByUser,

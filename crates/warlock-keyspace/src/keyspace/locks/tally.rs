@@ -1,5 +1,7 @@
 //! What the applier counts of locks. A step that is undone takes its changes back.
 
+use std::collections::BTreeMap;
+
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::changes::LockChange;
@@ -10,6 +12,8 @@ pub struct LockTally {
     pub(crate) lines: u64,
     /// The names whose forced holders are not all removed.
     pub(crate) forced: u64,
+    /// The names that have a mark.
+    pub(crate) marks: u64,
     /// `None` until the first claim or session.
     pub(crate) counters: Option<LockCounters>,
     /// The batch has changed the counters since their record was written.
@@ -20,6 +24,8 @@ pub struct LockTally {
     pub words: Vec<u8>,
     /// The session that was last found expired, and the log time of its last renewal.
     pub(crate) last_expiry: Option<(u64, u64)>,
+    /// Why the sessions that are being removed were closed. Only the history and streams show it.
+    pub(crate) close_reasons: BTreeMap<u64, Box<[u8]>>,
 }
 
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
@@ -39,7 +45,7 @@ pub struct LockTallyMark {
     words: usize,
 }
 
-type Counts = (u64, u64, Option<LockCounters>, bool);
+type Counts = (u64, u64, u64, Option<LockCounters>, bool);
 
 impl LockTally {
     /// Forgets the changes of the last batch.
@@ -54,7 +60,7 @@ impl LockTally {
     }
 
     pub(crate) const fn counts(&self) -> Counts {
-        (self.lines, self.forced, self.counters, self.has_unstored_counters)
+        (self.lines, self.forced, self.marks, self.counters, self.has_unstored_counters)
     }
 
     pub(crate) const fn mark(&self) -> LockTallyMark {
@@ -66,7 +72,8 @@ impl LockTally {
     }
 
     pub(crate) fn take_back_to(&mut self, mark: LockTallyMark) {
-        (self.lines, self.forced, self.counters, self.has_unstored_counters) = mark.counts;
+        (self.lines, self.forced, self.marks, self.counters, self.has_unstored_counters) =
+            mark.counts;
         self.changes.truncate(mark.changes);
         self.words.truncate(mark.words);
     }

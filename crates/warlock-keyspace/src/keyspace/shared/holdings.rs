@@ -8,7 +8,7 @@ use crate::keyspace::state::State;
 /// What each user holds in the whole cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Holdings {
-    /// Requests for native locks, granted or waiting.
+    /// Requests for native locks, granted or waiting, and marks of jobs that run once.
     pub claims: ByUser,
     /// Those of them that wait.
     pub queued: ByUser,

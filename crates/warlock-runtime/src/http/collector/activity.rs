@@ -49,10 +49,13 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let by_time = [HoldEnd::Expired, HoldEnd::SessionExpired, HoldEnd::Overdue];
     let expired: u64 = by_time.into_iter().map(|end| meters.ended(end)).sum();
     let forced = meters.ended(HoldEnd::Forced);
+    let ends = HoldEnd::ALL.into_iter().filter(|end| *end != HoldEnd::Released);
+    let lost: u64 = ends.map(|end| meters.ended(end)).sum();
     out.counters(&[
         ("locks_granted", "Requests that got their locks", &meters.granted().into()),
         ("locks_expired", "Holders whose TTL, session or longest hold ran out", &expired.into()),
         ("locks_forced", "Holders that lost their locks to LOCK.FORCE", &forced.into()),
+        ("locks_lost", "Holds that ended without a release, for any cause", &lost.into()),
     ])?;
     let help = "Time until the grant, of requests that had to wait";
     let waits = out.0.encode_descriptor("locks_wait_seconds", help, None, MetricType::Histogram)?;

@@ -6,20 +6,20 @@
 use warlock_data::access::{Access, Account};
 use warlock_data::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
 use warlock_data::base::pattern::Pattern;
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
-use warlock_keyspace::features::locks::{Claim, LINE, LinePart, Locks, SHARED, Session};
+use warlock_keyspace::features::locks::{Claim, LINE, LinePart, Locks, MARK, SHARED, Session};
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
 use super::{left_ms, shown};
-use crate::commands::args::Args;
 use crate::commands::scan::{
     CURSOR_END, CURSOR_MAX, CURSOR_SHIFT, PATTERN_TOO_LONG, PageEnd, begin_page, parse_cursor,
 };
 use crate::commands::spec::{CommandSpec, LockTarget, read, rows};
 use crate::commands::step::Step;
 use crate::commands::{
-    Outcome, SYNTAX, parse_count, reply_bytes, reply_entry_number, reply_number, to_usize,
+    Outcome, SYNTAX, parse_count, refuse, reply_bytes, reply_entry_number, reply_number, to_usize,
 };
 
 const SINCE: &str = "0.2.0";
@@ -28,7 +28,7 @@ const PAGE: &str = "O(1) for each call, O(N) for all N locks and sessions";
 pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("lock.scan", -2, scan_locks, "", "lock")
         .docs(SINCE, PAGE, "Incrementally iterate the locks, or those with the longest waits")
-        .usage("cursor [MATCH pattern] [COUNT count] [WAITING] [WITHINFO]"),
+        .usage("cursor [MATCH pattern] [COUNT count] [WAITING | MARKED] [WITHINFO]"),
     read("lock.queue", -2, queue, "", "lock")
         .targets(LockTarget::Lock)
         .docs(SINCE, "O(log(N)) for N holders and waiters", "Describe some holders and waiters")
@@ -47,20 +47,22 @@ const SAMPLE: usize = 3;
 /// What a record costs that has to be decoded, against one whose key is only looked at.
 const DECODED: u64 = 4;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Options {
     cursor: u64,
     count: usize,
     pattern: Option<Pattern>,
     is_by_wait: bool,
+    /// It lists the names that have a mark, and not those that have claims.
+    is_marked: bool,
     has_info: bool,
 }
 
 impl Options {
-    fn parse(mut args: Args<'_>, are_locks: bool) -> Outcome<Self> {
+    fn parse(step: &Step<'_, '_, '_>, are_locks: bool) -> Outcome<Self> {
+        let (mut args, has_marks) = (step.args(1), step.scope.shared.has(Feature::LockProtocol));
         let cursor = parse_cursor(args.next()?)?;
-        let mut options =
-            Self { cursor, count: COUNT, pattern: None, is_by_wait: false, has_info: false };
+        let mut options = Self { cursor, count: COUNT, ..Self::default() };
         while !args.is_empty() {
             match () {
                 () if args.takes("COUNT") => {
@@ -68,11 +70,15 @@ impl Options {
                 }
                 () if args.takes("WITHINFO") => options.has_info = true,
                 () if are_locks && args.takes("WAITING") => options.is_by_wait = true,
+                () if are_locks && has_marks && args.takes("MARKED") => options.is_marked = true,
                 () if are_locks && args.takes("MATCH") => {
                     options.pattern = Some(Pattern::parse(args.next()?).ok_or(PATTERN_TOO_LONG)?);
                 }
                 () => return Err(SYNTAX),
             }
+        }
+        if options.is_marked && (options.is_by_wait || options.has_info) {
+            return refuse("ERR MARKED excludes WAITING and WITHINFO: LOCK.INFO describes a mark");
         }
         Ok(options)
     }
@@ -106,7 +112,8 @@ impl Names<'_> {
             return Ok(CURSOR_END);
         }
         let (scope, from) = (&mut *locks.scope, self.options.cursor << CURSOR_SHIFT);
-        let mut end = PageEnd::default();
+        let (mut end, kind) =
+            (PageEnd::default(), if self.options.is_marked { MARK } else { LINE });
         for shard in scope.hasher.shard(from)..scope.shared.shards() {
             scope.lock(shard)?;
             for (hash, item) in scope.locked().some_of(shard, from) {
@@ -114,7 +121,7 @@ impl Names<'_> {
                     break;
                 }
                 self.work += 1;
-                item.key().strip_prefix(&[LINE]).inspect(|name| self.consider(name));
+                item.key().strip_prefix(&[kind]).inspect(|name| self.consider(name));
             }
             scope.release()?;
             if end.is_full() {
@@ -140,7 +147,7 @@ impl Names<'_> {
 }
 
 fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (options, asker) = (Options::parse(step.args(1), true)?, step.scope.asker());
+    let (options, asker) = (Options::parse(step, true)?, step.scope.asker());
     let visibility = KeyVisibility::of_locks(asker.clone());
     let mut names =
         Names { options: &options, visibility: &visibility, found: Vec::new(), work: 0 };
@@ -181,7 +188,7 @@ fn queue(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// A user with key patterns is shown only its own sessions (A5).
 fn scan_sessions(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (options, asker) = (Options::parse(step.args(1), false)?, step.scope.asker());
+    let (options, asker) = (Options::parse(step, false)?, step.scope.asker());
     let (visibility, mut rows) = (KeyVisibility::of_locks(asker.clone()), Vec::new());
     let next = Locks::with(step.scope, |locks| -> Outcome<u64> {
         let most = to_usize(LOCK_PAGE_WORK / DECODED);
@@ -343,7 +350,7 @@ impl RequestRow {
 }
 
 /// Writes the entry `user`, which is nil if that user was deleted.
-fn write_user(user: User, access: &Access, reply: &mut ReplyWriter<'_>) {
+pub(super) fn write_user(user: User, access: &Access, reply: &mut ReplyWriter<'_>) {
     let name = match user {
         User::ANONYMOUS => Some(Account::DEFAULT_NAME),
         user => access.users.numbered(user).map(Account::name),

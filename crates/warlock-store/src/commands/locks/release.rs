@@ -18,9 +18,7 @@ pub(super) fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
             () => return Err(SYNTAX),
         }
     }
-    if report.reason.len() > LOGGED_LENGTH {
-        return refuse(format!("ERR a reason has at most {LOGGED_LENGTH} bytes"));
-    }
+    check_reason(report.reason)?;
     let (token, claim) = held(step)?;
     if session.is_some() && session != claim.session {
         return refuse(format!("FENCED token {token} does not hold the lock in this session"));
@@ -32,18 +30,33 @@ pub(super) fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.ok()
 }
 
-/// The claim that the `LOCK.RELEASE` of this step would end, if its token holds the lock.
-pub(crate) fn check(step: &mut Step<'_, '_, '_>) -> Outcome<Option<Claim>> {
-    let Some((_, claim)) = holder(step)? else { return Ok(None) };
-    Locks::with(step.scope, |locks| authorize(locks, &claim)).map(|()| Some(claim))
+pub(super) fn check_reason(reason: &[u8]) -> Outcome {
+    if reason.len() > LOGGED_LENGTH {
+        return refuse(format!("ERR a reason has at most {LOGGED_LENGTH} bytes"));
+    }
+    Ok(())
+}
+
+/// The token and the claim that the `LOCK.RELEASE` of this step would end, if that holds the lock.
+pub(crate) fn check(step: &mut Step<'_, '_, '_>) -> Outcome<Option<(u64, Claim)>> {
+    let Some((token, claim)) = holder(step)? else { return Ok(None) };
+    Locks::with(step.scope, |locks| authorize(locks, &claim)).map(|()| Some((token, claim)))
 }
 
 /// Releases the lock that [`check`] has found, for a call of this `session`. The writes of the
-/// commit may have extended or ended the claim.
-pub(crate) fn after_commit(step: &mut Step<'_, '_, '_>, session: u64) {
+/// commit may have extended or ended the claim. `committed` has that hold if no write has failed.
+pub(crate) fn after_commit(
+    step: &mut Step<'_, '_, '_>,
+    session: u64,
+    committed: Option<&(u64, Claim)>,
+) {
+    let mut report = EndReport::default();
+    if let Some((token, claim)) = committed.filter(|(_, claim)| claim.period_ms.is_some()) {
+        Locks::with(step.scope, |locks| locks.marks().set(*token, claim)).expect(WHOLE);
+        report.reason = b"succeeded";
+    }
     if let Some((token, claim)) = holder(step).expect(WHOLE) {
-        let report =
-            EndReport { is_replied: claim.session == Some(session), ..EndReport::default() };
+        report.is_replied = claim.session == Some(session);
         Locks::with(step.scope, |locks| locks.grants().release(token, &claim, report))
             .expect(WHOLE);
     }

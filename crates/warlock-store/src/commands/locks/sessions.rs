@@ -8,6 +8,7 @@ use warlock_keyspace::keyspace::events::streams::Stream;
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::{Protocol, ReplyWriter};
 
+use super::release::check_reason;
 use super::{
     LOGARITHMIC, SINCE, count_after, describe, lasting, parse_number, parse_ttl, sweeping,
 };
@@ -38,11 +39,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .renews(|_| Renewal::Only)
         .docs("0.7.0", BELONGINGS, "Get the lock requests of a session, and then each change")
         .usage("session-id [NOLOOP]"),
-    write("session.close", 2, close, "", "lock")
+    write("session.close", -2, close, "", "lock")
         .targets(LockTarget::EndingSession)
         .sweeps()
         .docs(SINCE, BELONGINGS, "End a session: free its locks and delete its keys")
-        .usage("session-id"),
+        .usage("session-id [REASON text]"),
     read("session.info", 2, info, "", "lock")
         .lists(Listed::Locks(LockList::Claims))
         .docs(SINCE, BELONGINGS, "Describe a session, and the locks that it holds or waits for")
@@ -120,10 +121,12 @@ fn watch(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// What is left of a large session goes with the next batches.
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let id = parse_number(step.arg(1))?;
+    let (id, mut args) = (parse_number(step.arg(1))?, step.args(2));
+    let reason = if args.takes("REASON") { args.next()? } else { b"" };
+    args.end().and_then(|()| check_reason(reason))?;
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
         let was_open = locks.rights().own_session_to_end(id)?.is_some();
-        let is_done = !was_open || locks.sweeps().close(id)?;
+        let is_done = !was_open || locks.sweeps().close(id, reason)?;
         Ok((was_open, is_done || !locks.has(Feature::LockSweeps)))
     })?;
     count_after(step, (!is_done).then_some(id), was_open.into())

@@ -2,7 +2,7 @@
 
 use warlock_store::access::{Change, UsersChange};
 use warlock_store::limits::{APP_CACHE_SHARE, APP_ENDING_BUCKETS, QUOTA_EXCESS_BYTES_LEAST};
-use warlock_store::{AppUsage, FEATURE_VERSION, Resource};
+use warlock_store::{AppUsage, FEATURE_VERSION, Resource, Serial};
 
 use super::quotas::{limit, quota};
 use super::{BILLING, assert_no_room, assert_taken, flood, shared_at, text, upgrade};
@@ -114,6 +114,29 @@ fn keys_leave_an_app_a_reserve_for_locks_and_sessions() {
     assert_taken(&mut trio, VISITOR, &["SETRANGE app:a:large 30000 x", "SESSION.OPEN 9000"]);
     let taken = flood(&mut trio, VISITOR, "LOCK.ACQUIRE app:a:@ tab PX 9000", "-OOM");
     assert!(taken > 0 && usage(&trio).total() <= QUOTA / 8, "{taken}");
+}
+
+#[test]
+fn marks_count_towards_the_quota_and_end_with_the_app() {
+    let mut trio = deployed();
+    let session = trio.ask(VISITOR, "SESSION.OPEN 9000").parse().unwrap();
+    let refusal = (1..1000).find_map(|serial| {
+        let name = format!("app:a:{serial}");
+        let token =
+            trio.ask(VISITOR, &format!("LOCK.ACQUIRE {name} o SESSION {session} ONCE 9000"));
+        let serial = Serial::with_gaps(session, serial, serial, 0);
+        token.starts_with('-').then(|| token.clone()).or_else(|| {
+            trio.commit(VISITOR, serial, &format!("{name} {token}"), &[]);
+            None
+        })
+    });
+    assert_eq!(refusal.as_deref(), Some("-OOM"));
+    let held = usage(&trio);
+    trio.restore();
+    assert!(held[Resource::Locks] > QUOTA / 2 && usage(&trio) == held, "{held:?}");
+    remove_app(&mut trio);
+    trio.pass(1);
+    assert_eq!(trio.ask(BILLING, "LOCK.SCAN 0 MARKED"), "[0 []]");
 }
 
 #[test]

@@ -34,6 +34,7 @@ impl<'a> Causes<'a> {
                 let is_cancelled = || self.any(|it| it == Command::Cancel { request }, |_| true);
                 is_own(request)
                     && (cause == Cause::Timeout
+                        || (cause == Cause::Done && self.log.period_ms(request).is_some())
                         || (cause == Cause::Cancelled && is_cancelled())
                         || self.can_end_session(session, cause))
             }
@@ -72,7 +73,8 @@ impl<'a> Causes<'a> {
                 matches!(*command, Command::Force { lock, token }
                     if lock == request.lock && token.is_none_or(|token| token == of))
             }),
-            Cause::SessionExpired | Cause::SessionClosed | Cause::Timeout | Cause::Cancelled => {
+            Cause::Timeout | Cause::Cancelled | Cause::Done => false,
+            Cause::SessionExpired | Cause::SessionClosed => {
                 self.can_end_session(request.session, cause)
             }
         }
