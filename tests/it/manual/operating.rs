@@ -90,9 +90,11 @@ fn a_cluster_is_installed_and_maintained() {
     }
     let page = Page::read("docs/using/shell.md");
     let [commands] = page.take("Run a program under a lock");
+    let [once] = page.take("Run a job once in a period");
     let [holds] = page.take("Shortest and longest hold");
     page.assert_all_taken();
     assert_eq!(machines.run(1, commands).matches("ran under").count(), 4);
+    assert_eq!(machines.run(1, &format!("{once}\n{once}")).matches("ran under").count(), 1);
     assert_eq!(machines.run(1, holds).matches("ran under").count(), 1);
 }
 
