@@ -21,7 +21,10 @@ fn report(event: &LockEvent) {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
-    let nodes = env::var("WARLOCK_ADDR").unwrap_or_else(|_| "127.0.0.1:7001".to_owned());
+    run(&env::var("WARLOCK_ADDR").unwrap_or_else(|_| "127.0.0.1:7001".to_owned())).await
+}
+
+pub(crate) async fn run(nodes: &str) -> Result<(), Error> {
     let client = Client::new(Options::new(nodes.split(','))).with_lock_hook(report);
     let session = client.session(Duration::from_secs(10)).await?;
     let work = async |section: &mut Section| {

@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::identity::{Admission, Identity};
 use crate::keeper::SharedKeeper;
 use crate::limits::LABEL_BYTES_MAX;
-use crate::lock::{Hook, LockEvent};
+use crate::lock_events::{Hook, LockEvent};
 use crate::login::Login;
 use crate::login::credentials::{Credentials, CredentialsError};
 use crate::once::CallSession;

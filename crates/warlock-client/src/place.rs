@@ -17,7 +17,7 @@ use crate::connection::{Alarm, Connection, Expected};
 use crate::error::{ConnectFailure, Error, is_denial};
 use crate::identity::Admission;
 use crate::link::Link;
-use crate::lock::Hook;
+use crate::lock_events::Hook;
 use crate::login::Login;
 use crate::login::address::Address;
 use crate::members::Members;

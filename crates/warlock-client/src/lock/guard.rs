@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use warlock_resp::Value;
 
-use super::events::Reporter;
 use super::hold::Hold;
+use super::reporter::Reporter;
 use super::request::Request;
 use super::{Lock, Mode};
 use crate::claims::Token;
@@ -27,6 +27,7 @@ pub struct Guard {
     pub(super) mode: Mode,
     /// Whether it is for a job that runs once, whose success needs a commit.
     pub(super) is_job: bool,
+    token: Token,
     hold: Arc<Hold>,
     reporter: Option<Reporter>,
 }
@@ -49,7 +50,8 @@ impl Guard {
         });
         let hook = request.core.client.lock_hook();
         let reporter = hook.map(|hook| Reporter::begin(hook, &hold, &lock.name, requested));
-        Self { request, mode: lock.mode, is_job: lock.period.is_some(), hold, reporter }
+        let (mode, is_job, token) = (lock.mode, lock.period.is_some(), grant.token);
+        Self { request, mode, is_job, token, hold, reporter }
     }
 
     /// Releases the lock.
@@ -78,8 +80,8 @@ impl Guard {
 
     /// The fencing token. Hand it to whatever the lock protects.
     #[must_use]
-    pub fn token(&self) -> Token {
-        self.hold.token
+    pub const fn token(&self) -> Token {
+        self.token
     }
 
     /// How much longer the lock is held without another renewal, unless it is force-released; zero
@@ -168,7 +170,7 @@ impl Guard {
         let key = arguments.next().filter(|_| is_get && arguments.next().is_none())?;
         let mut value = None;
         self.request.status.send_if_modified(|status| {
-            let is_own = status.grant().is_some_and(|grant| grant.token == self.hold.token);
+            let is_own = status.grant().is_some_and(|grant| grant.token == self.token);
             value = status.values.take(key).filter(|_| is_own);
             false
         });
@@ -187,7 +189,7 @@ impl Guard {
     /// Records that the cluster has refused this guard's own token, and returns the loss.
     pub(super) async fn fenced(&self) -> Error {
         self.await_events().await;
-        let end = End { token: self.hold.token, loss: Loss::Revoked, cause: String::new() };
+        let end = End { token: self.token, loss: Loss::Revoked, cause: String::new() };
         self.request.status.send_modify(|status| status.enter_end(end));
         Error::Lost(self.hold.left().err().unwrap_or(Loss::Revoked))
     }
@@ -247,11 +249,11 @@ impl Guard {
 
     fn release_command(&self) -> Command {
         let overdue = (self.hold.left() == Err(Loss::HeldTooLong)).then_some("OVERDUE");
-        self.request.core.release(&self.request.name, self.hold.token).args(overdue)
+        self.request.core.release(&self.request.name, self.token).args(overdue)
     }
 
     fn command(&self, name: &str) -> Command {
-        Command::new(name).arg(&self.request.name).number(self.hold.token.0)
+        Command::new(name).arg(&self.request.name).number(self.token.0)
     }
 }
 
@@ -261,7 +263,7 @@ impl Drop for Guard {
             let _records_a_loss = self.hold.left();
         }
         // The cluster has said that the grant is over.
-        self.request.is_settled |= self.request.status.borrow().end(self.hold.token).is_some();
+        self.request.is_settled |= self.request.status.borrow().end(self.token).is_some();
         if !self.request.is_settled {
             self.request.release = Some(self.release_command());
         }
@@ -270,7 +272,7 @@ impl Drop for Guard {
 
 impl fmt::Debug for Guard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, token) = (self.request.name.escape_ascii(), self.hold.token);
+        let (name, token) = (self.request.name.escape_ascii(), self.token);
         write!(f, "Guard {{ name: \"{name}\", token: {token}, remaining: {:?} }}", self.remaining())
     }
 }

@@ -1,9 +1,9 @@
 //! Requesting a lock.
 
-mod events;
 mod guard;
 mod hold;
 mod once;
+mod reporter;
 mod request;
 mod section;
 
@@ -12,8 +12,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use warlock_resp::text::escape;
 
-pub(crate) use self::events::Hook;
-pub use self::events::{LockEvent, LockEventKind};
 pub use self::guard::Guard;
 pub use self::once::Turn;
 use self::request::{Answer, Request, Wait};

@@ -1,6 +1,9 @@
 //! `warlock-client` with one address of a real cluster: exactly-once calls and watches.
 
 mod admin;
+#[expect(dead_code, reason = "the test passes the address that `main` would read")]
+#[path = "../../../../crates/warlock-client/examples/nightly.rs"]
+mod nightly;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -77,6 +80,17 @@ fn a_user_with_one_address_counts_once_and_sees_each_change_through_a_kill_of_th
         let mut counts = tasks.join_all().await.concat();
         counts.sort_unstable();
         assert_eq!(counts, Vec::from_iter(1..=TASKS * EACH));
+    });
+}
+
+#[test]
+fn the_example_of_a_nightly_job_runs_on_one_of_three_machines() {
+    let cluster = Cluster::start();
+    let [a, b, c] = [1, 2, 3].map(|node| cluster.node(node).client.to_string());
+    run(async {
+        tokio::try_join!(nightly::run(&a), nightly::run(&b), nightly::run(&c)).unwrap();
+        let client = Client::new(options(&cluster, 1));
+        assert_eq!(client.query(&command("GET reports")).await, Ok(1));
     });
 }
 

@@ -161,7 +161,7 @@ impl Grant {
         guard.section(async |_| Ok(())).await
     }
 
-    pub(super) fn token(&self) -> Token {
+    pub(super) const fn token(&self) -> Token {
         match self {
             Self::Current(guard) => guard.token(),
             Self::Legacy(grant) => grant.token,
