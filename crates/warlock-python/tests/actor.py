@@ -12,14 +12,20 @@ import asyncio
 import json
 import os
 import select
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from redis.exceptions import AuthenticationError, NoPermissionError, RedisError
 
 import warlock_client.asyncio
 from warlock_client._core import session
+
+
+class JobFailed(Exception):
+    pass
 
 
 class Actor:
@@ -31,7 +37,8 @@ class Actor:
         self.reads = [name] if options.pop("reads", False) else []
         self.package, self.name = package, name
         self.options = {name: it for name, it in options.items() if it is not None}
-        self.warlock = package.Warlock(**self.options)
+        self.reported: list[warlock_client.LockEvent] = []
+        self.warlock = package.Warlock(**self.options, on_event=self.reported.append)
         self.close = self.warlock.close
         self.block = self.idle = lambda: None
         self.grant: Any = None
@@ -76,6 +83,35 @@ class Actor:
         with self.open_section() as section:
             for step in parse_steps(steps):
                 section.execute_command(*step)
+
+    def run_job(self, period: str, work: Any) -> Any:
+        max_hold = self.terms["max_hold"]
+        return self.warlock.once(
+            self.name, float(period), work, max_hold=max_hold, reads=self.reads
+        )
+
+    def obey(self, section: Any, verdict: str) -> None:
+        if verdict == "fail":
+            raise JobFailed
+        if verdict != "succeed":
+            section.incr(self.name)
+        if verdict == "miswrite":
+            section.execute_command("INCR", self.name, "further")
+
+    def once(self, arguments: str) -> Any:
+        def work(section: Any) -> None:
+            while not (verdict := Path(path).read_text()):
+                time.sleep(0.05)
+            self.obey(section, verdict)
+
+        period, path = arguments.split(" ", 1)
+        return "ran" if self.run_job(period, work) else "skipped"
+
+    def events(self) -> str:
+        return ";".join(
+            f"{it.kind} {it.token} {int(it.waited * 1000)} {int(it.held * 1000)}"
+            for it in self.reported.copy()
+        )
 
     def burst(self, count: str) -> Any:
         with ThreadPoolExecutor(min(int(count), 200)) as pool:
@@ -156,6 +192,15 @@ class AsyncActor(Actor):
             for step in parse_steps(steps):
                 await section.execute_command(*step)
 
+    async def once(self, arguments: str) -> str:
+        async def work(section: Any) -> None:
+            while not (verdict := Path(path).read_text()):
+                await asyncio.sleep(0.05)
+            self.obey(section, verdict)
+
+        period, path = arguments.split(" ", 1)
+        return "ran" if await self.run_job(period, work) else "skipped"
+
     async def burst(self, count: str) -> str:
         calls = (self.count() for _ in range(int(count)))
         results = await asyncio.gather(*calls, return_exceptions=True)
@@ -188,10 +233,11 @@ ANSWERS: dict[type, str] = {
     warlock_client.OutcomeUnknown: "unknown",
     warlock_client.LockTimeout: "busy",
     warlock_client.Unavailable: "unavailable",
+    JobFailed: "failed",
     NoPermissionError: "denied",
     AuthenticationError: "denied",
 }
-FAILURES = (RedisError, RuntimeError, ValueError)
+FAILURES = (RedisError, RuntimeError, ValueError, JobFailed)
 
 
 def describe(error: Exception) -> object:
@@ -220,7 +266,7 @@ def serve(actor: Actor) -> None:
             result = act(actor, line)
         except FAILURES as error:
             result = describe(error)
-        print(result or "ok", flush=True)
+        print(result if result == "" else result or "ok", flush=True)
         if line != "block":
             select.select([sys.stdin], [], [])
     actor.close()
@@ -236,7 +282,7 @@ async def serve_async(actor: Actor) -> None:
                 result = await result
         except FAILURES as error:
             result = describe(error)
-        print(result or "ok", flush=True)
+        print(result if result == "" else result or "ok", flush=True)
     await actor.close()
 
 

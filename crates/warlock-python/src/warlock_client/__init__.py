@@ -9,6 +9,7 @@
 
 from ._blocking import Election, HeldLock, Lock, Section, Session, Warlock, Watcher
 from ._core.election import Leader
+from ._core.events import LockEvent
 from ._core.login import redis_options
 from ._core.watch import Change, Reset
 from .errors import (
@@ -22,7 +23,7 @@ from .errors import (
 )
 
 __all__ = [
-    "Change", "CommitFailed", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout",
-    "OutcomeUnknown", "Rejected", "Reset", "Section", "Session", "Unavailable", "Warlock",
-    "WarlockError", "Watcher", "redis_options",
+    "Change", "CommitFailed", "Election", "HeldLock", "Leader", "Lock", "LockEvent", "LockLost",
+    "LockTimeout", "OutcomeUnknown", "Rejected", "Reset", "Section", "Session", "Unavailable",
+    "Warlock", "WarlockError", "Watcher", "redis_options",
 ]  # fmt: skip

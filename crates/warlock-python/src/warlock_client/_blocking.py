@@ -22,11 +22,13 @@ from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
 from ._core.codec import Call
+from ._core.contender import Done
 from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.lease import Loss
 from ._core.lock import BaseHeldLock, BaseLock, acquire, finished
 from ._core.native import caller
+from ._core.once import check_finished, job_terms
 from ._core.runtime import Runtime, Yielding, run
 from ._core.section import BaseSection
 from ._core.terms import Terms
@@ -99,6 +101,38 @@ class Warlock(BaseWarlock):
             raise
         finally:
             held._abandon()
+
+    def once(
+        self,
+        name: Text,
+        period: float,
+        work: Callable[[Section], object],
+        *,
+        wait: float | None = None,
+        max_hold: float | None = None,
+        reads: Iterable[Text] = (),
+    ) -> bool:
+        """Calls `work` with a section, unless a run that succeeded began within `period` seconds.
+
+        Returns whether this caller did the work. It waits for a run that is under way, and skips
+        if that succeeds. If `work` raises, nothing is written, and another caller runs the job.
+        Choose a period that is shorter than the schedule's. The options are those of `section`.
+        """
+        terms = job_terms(name, period, work, wait, max_hold, reads)
+        try:
+            held = run(acquire(self._client, terms, HeldLock, caller()))
+        except Done:
+            return False
+        try:
+            section = Section(held)
+            check_finished(work, work(section))
+            run(section._finish())
+        except BaseException as error:
+            run(held._release(error))
+            raise
+        finally:
+            held._abandon()
+        return True
 
     def election(self, name: Text) -> Election:
         """The election of this name. Nothing is sent yet."""

@@ -27,13 +27,16 @@ from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
 from ._core.codec import Call
+from ._core.contender import Done
 from ._core.election import BaseElection, BaseObserver, Leader
+from ._core.events import LockEvent
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.lease import Loss
 from ._core.lock import BaseHeldLock, BaseLock, acquire, finished
 from ._core.login import redis_options
 from ._core.native import caller
 from ._core.on_behalf import OnBehalf, calling_task
+from ._core.once import check_finished, job_terms
 from ._core.runtime import Asyncio, Runtime
 from ._core.section import BaseSection
 from ._core.terms import Terms
@@ -52,9 +55,9 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 __all__ = [
-    "Change", "CommitFailed", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout",
-    "OutcomeUnknown", "Rejected", "Reset", "Section", "Session", "Unavailable", "Warlock",
-    "WarlockError", "Watcher", "redis_options",
+    "Change", "CommitFailed", "Election", "HeldLock", "Leader", "Lock", "LockEvent", "LockLost",
+    "LockTimeout", "OutcomeUnknown", "Rejected", "Reset", "Section", "Session", "Unavailable",
+    "Warlock", "WarlockError", "Watcher", "redis_options",
 ]  # fmt: skip
 
 P = ParamSpec("P")
@@ -121,6 +124,39 @@ class Warlock(BaseWarlock):
             raise
         finally:
             held._abandon()
+
+    async def once(
+        self,
+        name: Text,
+        period: float,
+        work: Callable[[Section], object],
+        *,
+        wait: float | None = None,
+        max_hold: float | None = None,
+        reads: Iterable[Text] = (),
+    ) -> bool:
+        """Calls `work` with a section, unless a run that succeeded began within `period` seconds.
+
+        Returns whether this caller did the work. It waits for a run that is under way, and skips
+        if that succeeds. If `work` raises, nothing is written, and another caller runs the job.
+        Choose a period that is shorter than the schedule's. The options are those of `section`.
+        """
+        terms = job_terms(name, period, work, wait, max_hold, reads)
+        try:
+            held = await acquire(self._client, terms, HeldLock, caller())
+        except Done:
+            return False
+        try:
+            section = Section(held)
+            result = work(section)
+            check_finished(work, await result if inspect.isawaitable(result) else result)
+            await section._finish()
+        except BaseException as error:
+            await held._release(error)
+            raise
+        finally:
+            held._abandon()
+        return True
 
     def election(self, name: Text) -> Election:
         """The election of this name. Nothing is sent yet."""

@@ -1,6 +1,7 @@
 """The settings of a client, and its state in each process."""
 
 import atexit
+import inspect
 import math
 import os
 import re
@@ -14,6 +15,7 @@ from . import arguments
 from .cluster import Cluster
 from .codec import Codec
 from .credentials import File
+from .events import Hook, Reporter
 from .keeper import Keeper
 from .login import Logins
 from .members import Members
@@ -33,12 +35,22 @@ class Process:
         self.mutex = Mutex()
         self._pid = os.getpid()
 
-    def close(self) -> None:
+    def close(self, is_dropped: bool) -> None:
+        """`is_dropped` says that the program has let go of the client without closing it."""
         if self._pid == os.getpid():
             with self.mutex:
                 if self.session:
-                    self.session.close()
+                    self.session.close(*why_closed(self.session, is_dropped))
             self.cluster.close()
+
+
+def why_closed(session: Session, is_dropped: bool) -> tuple[str, str]:
+    if leaked := session.requests.leaked():
+        name = leaked[0].decode(errors="replace")
+        return "leak", f"the client was closed, and lock {name!r} was dropped without a release"
+    if is_dropped:
+        return "leak", "the client was dropped without being closed"
+    return "shutdown", "the client was closed"
 
 
 class Client:
@@ -51,8 +63,11 @@ class Client:
         ttl: float,
         timeout: float,
         discovers: bool,
+        hook: Hook | None,
+        owner: "BaseWarlock",
     ) -> None:
-        self.runtime, self.codec = runtime, codec
+        self.runtime, self.codec, self.hook = runtime, codec, hook
+        self._owner = weakref.ref(owner)
         self.members = Members(logins.latest, discovers)
         self.is_closed = False
         # The held locks of each thread or task with their contenders, the latest last.
@@ -60,12 +75,18 @@ class Client:
         self.holds = weakref.WeakKeyDictionary()
         self._logins, self._name, self._ttl, self._timeout = logins, name, ttl, timeout
         self._processes: dict[int, Process] = {}
+        # A hook may refer to its client, so the finalizer of a `Process` must not reach these.
+        self._reporters: dict[int, Reporter] = {}
         CLIENTS.add(self)
 
     @property
     def cluster(self) -> Cluster:
         self.check_open()
         return self._process().cluster
+
+    def reporter(self, hook: Hook) -> Reporter:
+        pid = os.getpid()
+        return self._reporters.get(pid) or self._reporters.setdefault(pid, Reporter(hook))
 
     def latest_session(self) -> Session | None:
         """The session that this process has opened last. It may be lost."""
@@ -98,10 +119,13 @@ class Client:
     async def close(self, runtime: Runtime) -> None:
         self.is_closed = True
         process = self._process()
-        process.close()
+        # A program that keeps a session may drop the client.
+        process.close(is_dropped=self._owner() is None and self not in KEPT)
         if process.session:
             await process.session.closed(runtime)
         KEPT.discard(self)
+        if reporter := self._reporters.get(os.getpid()):
+            await reporter.drain(runtime, self._timeout / 4)
 
     def check_open(self) -> None:
         if self.is_closed:
@@ -112,7 +136,7 @@ class Client:
             name = self._name or re.sub("[^!-~]", "", f"{socket.gethostname()[:64]}:{pid}")
             process = Process(Cluster(self._logins, self.members, name, self._ttl, self._timeout))
             self._processes.setdefault(pid, process)
-            weakref.finalize(self, process.close).atexit = False
+            weakref.finalize(self, process.close, is_dropped=True).atexit = False
         return self._processes[pid]
 
 
@@ -149,6 +173,7 @@ class BaseWarlock:
         ssl_certfile: File | None = None,
         ssl_keyfile: File | None = None,
         discover: bool = True,
+        on_event: Hook | None = None,
     ) -> None:
         """Checks the arguments. The client connects when it is entered or first used.
 
@@ -159,9 +184,14 @@ class BaseWarlock:
             name: What operators see of this client. The default is `host:pid`.
             credentials: A credentials file, as `warlock-admin` writes it.
             discover: Whether to learn the other nodes from the given ones.
+            on_event: Gets a `LockEvent` for each grant, release and loss, on a thread of its own.
 
         The other arguments are those of `redis.Redis`.
         """
+        if on_event is not None and (
+            not callable(on_event) or inspect.iscoroutinefunction(on_event)
+        ):
+            raise TypeError(f"on_event must be a function that is not async, not {on_event!r}")
         pems = {"ca": ssl_ca_certs, "certificate": ssl_certfile, "key": ssl_keyfile}
         user = {"username": username, "password": password}
         self._client = Client(
@@ -172,6 +202,8 @@ class BaseWarlock:
             arguments.seconds("ttl", ttl, 0.1, DAY),
             arguments.seconds("timeout", timeout, 0.1, DAY),
             arguments.flag("discover", discover),
+            on_event,
+            self,
         )
 
     def __repr__(self) -> str:

@@ -10,6 +10,8 @@ from redis.exceptions import NoPermissionError
 
 from ..errors import LockLost, LockTimeout, Unavailable
 from .client import Client
+from .events import Hold, Hook, LockEvent
+from .lease import Loss
 from .native import log, now
 from .requests import CAUSES, Leftover, Request
 from .resp import Words, checked, encode, is_error, pack, pairs
@@ -26,12 +28,17 @@ BROKEN_OFF = "its holder was interrupted by an exception"
 OVERDUE = CAUSES[b"overdue"]
 
 
+class Done(Exception):
+    """A job has succeeded within its period, or during the wait."""
+
+
 class Contender:
     """Whoever acquires it calls `abandon` in the end, whatever was raised in between."""
 
     session: Session
     request: Request
     fence: tuple[bytes, bytes]  # The name and the token, as words of a command.
+    _hold: Hold | None = None  # The grant, if the hook of the client awaits its end.
 
     def __init__(self, client: Client, terms: Terms, must_warn: bool) -> None:
         """`must_warn` says that the caller may be about to wait for a lock that it holds."""
@@ -65,6 +72,8 @@ class Contender:
                     log.warning("still waiting for lock %s: %s", self.terms, error)
                     continue
                 if self._take_grant() or await self._await_grant(deadline, answer_by):
+                    if hook := self.client.hook:
+                        self._report_grant(hook, now() - start)
                     return
         except (GeneratorExit, RedisError):
             raise  # A coroutine that is being destroyed cannot wait, and a wait has one deadline.
@@ -114,7 +123,7 @@ class Contender:
                 await self._give_up(ANSWER_TIMEOUT)
             raise
         finally:
-            if self._is_entered:
+            if self._is_entered or self._hold:
                 self.abandon()
 
     def abandon(self) -> None:
@@ -125,6 +134,9 @@ class Contender:
             request, is_overdue = self.request, self._loss == OVERDUE
             leftover = Leftover(request.name, request.owner, self.token or None, is_overdue)
             self._retire(leftover if self._may_exist else None)
+        if hold := self._hold:
+            self._hold = None
+            hold.end()
 
     def loss(self) -> str | None:
         if self._loss or self.is_released:
@@ -151,6 +163,17 @@ class Contender:
         self.is_released, self._loss = True, self._loss or loss
         self.request.changed.notify()
 
+    def _report_grant(self, hook: Hook, waited: float) -> None:
+        def cause() -> str | None:
+            """A holder that an exception interrupts still gives its lock back."""
+            return None if (loss := self.loss()) == BROKEN_OFF else loss
+
+        request, reporter = self.request, self.client.reporter(hook)
+        grant = LockEvent("granted", request.name.decode(errors="replace"), self.token, waited)
+        loss = Loss(self.session.lease, request.changed, cause, self.hold_end)
+        self._hold = Hold(reporter, grant, loss)
+        reporter.begin(self._hold)
+
     async def _await_grant(self, deadline: float, answer_by: float) -> bool:
         """Waits for news of a request that was sent. Returns whether the lock is held."""
         request, lease = self.request, self.session.lease
@@ -158,12 +181,14 @@ class Contender:
             self._warn_of_own_lock()
         await self.client.runtime.until(
             request.changed,
-            lambda: request.grant() or request.must_send or lease.loss(),
+            lambda: request.grant() or request.must_send or request.is_done or lease.loss(),
             deadline,
             LONG_INTERVAL,
         )
         if self._take_grant():
             return True
+        if request.is_done:
+            raise Done
         if loss := lease.loss():
             if now() >= answer_by:
                 self.client.check_open()
@@ -201,6 +226,9 @@ class Contender:
             self._may_exist = False
         elif reply == b"QUEUED":
             last_queued[request.name] = request
+        elif reply == b"DONE":
+            self._may_exist = False
+            raise Done
         elif not self.session.is_ended_by(reply):
             if is_error(reply, "NOPERM"):
                 raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
@@ -214,6 +242,10 @@ class Contender:
         if terms.max_hold <= LIMIT_SECONDS_MAX:
             words += b"HOLD", milliseconds(terms.max_hold)
         words += terms.mode
+        if terms.period:
+            if request.is_done:
+                raise Done  # The period may be over, so another attempt could run the job again.
+            words += b"ONCE", milliseconds(terms.period)
         # A call with an unknown outcome could change a value after the grant.
         if terms.reads and self.session.is_settled():
             words += terms.reads
@@ -243,6 +275,8 @@ class Contender:
                 return True
         else:
             self._retire(None)
+        if self.request.is_done:
+            raise Done
         text = f"lock {self.terms} was not free within {self.terms.wait} s"
         raise LockTimeout(text + await self._describe_holder())
 
@@ -250,7 +284,9 @@ class Contender:
         self._must_warn = False
         if self.terms.wait:
             advice = "release it first, or pass reentrant=True"
-            if self.terms.is_reentrant:
+            if self.terms.period:
+                advice = "release it first, or give the job another name"
+            elif self.terms.is_reentrant:
                 advice = "only the same task enters again, with the same names and mode"
             log.warning("this thread or task waits for its own lock %s: %s", self.terms, advice)
 

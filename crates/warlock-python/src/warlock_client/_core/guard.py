@@ -119,7 +119,7 @@ class BasePipeline(BaseGuarded):
 
     async def _execute_all(self, raise_on_error: bool, release: bool) -> list[Any]:
         contender = self._contender
-        if release and contender.terms.is_reentrant:
+        if release and (contender.terms.is_reentrant or contender.terms.period):
             raise ValueError("a reentrant lock takes no release=True: an outer block may need it")
         calls, self._calls = self._calls, []
         is_read = all(map(self._is_read, calls))

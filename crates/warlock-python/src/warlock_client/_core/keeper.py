@@ -26,6 +26,8 @@ from .session import ENDED, Session
 # Seconds between two requests for the list of nodes, each of which accompanies a renewal.
 DISCOVERY_INTERVAL = 30.0
 LEFTOVERS_AT_ONCE = 256
+REASON_BYTES_MAX = 1024
+DENIED = "it was closed to free a lock that its user may not release"
 # Timers stand still while the machine is suspended. The thread reads the clock after this share of
 # the TTL.
 CHECK_SHARE = 0.05
@@ -50,7 +52,8 @@ class Keeper:
         except RedisError as error:
             session.failure = error
         except BaseException as error:  # noqa: BLE001
-            session.end(reason := f"the thread that renews the session has failed: {error!r}")
+            reason = f"the thread that renews the session has failed: {error!r}"
+            session.end(reason, "failure")
             report(logging.ERROR, reason)
         finally:
             session.end(ENDED)
@@ -198,7 +201,7 @@ class Keeper:
             is_denied = is_error(reply, "NOPERM")
             # The cluster ends a wait when it takes the right away, but not a grant.
             if is_denied and leftover.token and not requests.active:
-                session.close("it was closed to free a lock that its user may not release")
+                session.close("denied", DENIED)
             if is_error(reply) and reply.code != "FENCED" and (leftover.token or not is_denied):
                 self._refused.add(leftover)
                 continue
@@ -222,5 +225,7 @@ class Keeper:
         # Holders that were told of the loss have the rest of the TTL to stop.
         expiry = self._lease.deadline + self._lease.ttl * (1 - TRUSTED_SHARE)
         await BLOCKING.until(session.changed, lambda: session.is_closing, expiry)
+        text = f"{self._lease.ending}: {self._lease.loss()}".encode(errors="replace")
+        reason = text[:REASON_BYTES_MAX].decode(errors="ignore")
         with suppress(RedisError):  # The session then ends with its TTL.
-            await self._cluster.query(BLOCKING, "SESSION.CLOSE", session.id)
+            await self._cluster.query(BLOCKING, "SESSION.CLOSE", session.id, "REASON", reason)

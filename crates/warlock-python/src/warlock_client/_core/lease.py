@@ -19,6 +19,7 @@ class Lease:
         self.ttl = ttl
         self.deadline = math.inf  # Until the session is open.
         self.obstacle = ""  # Why the latest renewal has failed.
+        self.ending = "outage"  # The kind of its end, for the history of the locks.
         self._loss: str | None = None
         self._pid = os.getpid()
         self._mutex = Mutex()
@@ -33,8 +34,9 @@ class Lease:
             if not self.loss():
                 self.deadline, self.obstacle = sent_at + self.ttl * TRUSTED_SHARE, ""
 
-    def end(self, reason: str) -> None:
-        self._loss = self.loss() or reason
+    def end(self, ending: str, reason: str) -> None:
+        if not self.loss():
+            self.ending, self._loss = ending, reason
 
     def loss(self) -> str | None:
         """Why the lease is over. This reads the clock, so it is right at once after a pause."""

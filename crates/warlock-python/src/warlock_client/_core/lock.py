@@ -58,6 +58,8 @@ class BaseHeldLock:
         self._holds.pop(self, None)
         if not self._holds or self._is_last():
             self._contender.abandon()
+        else:
+            self._contender.request.entry = None
 
     def _is_last(self) -> bool:
         return [*self._holds.values()].count(self._contender) <= (self in self._holds)
@@ -154,6 +156,8 @@ class BaseLock(Generic[Held]):
         try:
             if frame:
                 self._begin_block(held, frame)
+            else:
+                held._contender.request.entry = weakref.ref(held)
             return held
         except BaseException:
             held._abandon()
@@ -189,6 +193,16 @@ class BaseLock(Generic[Held]):
 
 def finished(function: Callable[..., object], result: T) -> T:
     """Refuses the result of a decorated function if its work would run after the release."""
+    if is_deferred(function, result):
+        raise TypeError(
+            f"the decorated function returns a {type(result).__name__}, which would run after the "
+            "lock is released: take the lock inside of the function"
+        )
+    return result
+
+
+def is_deferred(function: Callable[..., object], result: object) -> bool:
+    """Whether the result of a function is work that has yet to run. Such work is stopped."""
     # The context managers of contextlib keep their generator in `gen`.
     work = getattr(result, "gen", None) if type(result).__module__ == "contextlib" else result
     if isinstance(work, CoroutineType | GeneratorType):
@@ -196,12 +210,9 @@ def finished(function: Callable[..., object], result: T) -> T:
     elif inspect.isawaitable(work) and is_wrapped_coroutine(function):
         if asyncio.isfuture(work):
             work.cancel()
-    elif not inspect.isasyncgen(work):
-        return result
-    raise TypeError(
-        f"the decorated function returns a {type(result).__name__}, which would run after the "
-        "lock is released: take the lock inside of the function"
-    )
+    else:
+        return inspect.isasyncgen(work)
+    return True
 
 
 def is_wrapped_coroutine(function: Callable[..., object]) -> bool:

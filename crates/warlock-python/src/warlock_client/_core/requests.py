@@ -1,5 +1,6 @@
 """The lock requests of a session, as its stream reports them."""
 
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .runtime import Signal
@@ -48,6 +49,10 @@ NO_GRANT, NO_END = (0, 0), End(0)
 
 class Request:
     """What is known of one owner. Tokens grow, so the latest grant and end say it all."""
+
+    is_done = False  # Whether it has waited for a run of its job that has succeeded.
+    # A weak reference to an unreleased result of `acquire`. Without that, nobody can release.
+    entry: Callable[[], object] | None = None
 
     def __init__(self, name: bytes, owner: bytes, client: object) -> None:
         self.name, self.owner = name, owner
@@ -102,6 +107,10 @@ class Requests:
         for request in self.active.copy().values():
             request.changed.notify()
 
+    def leaked(self) -> list[bytes]:
+        """The names of the held locks that the program can no longer release."""
+        return [it.name for it in self.active.copy().values() if it.entry and not it.entry()]
+
     def apply_snapshot(self, last_token: int, listed: list[list[Any]]) -> None:
         grants = {owner: (token, time) for owner, token, time in listed}
         for owner, request in self.active.copy().items():
@@ -125,6 +134,8 @@ class Requests:
             request.pushed = (token, time)
             request.changed.notify()
         elif event in (b"withdrawn", b"ended"):
+            if rest[0] == b"done":
+                request.is_done = True
             request.must_send = True
             self._end(request, End(token if event == b"ended" else 0, *rest[:3]))
 

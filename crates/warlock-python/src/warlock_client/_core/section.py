@@ -95,8 +95,8 @@ class BaseSection(BasePipeline, Generic[Held]):
         return None in self._written or None in keys or not self._written.isdisjoint(keys)
 
     async def _finish(self) -> None:
-        """Commits the writes with the release. Without writes, this only releases."""
-        if not (calls := self._calls):
+        """Commits the writes with the release. Only a job commits without writes."""
+        if not (calls := self._calls) and not self._contender.terms.period:
             return await self._held._release()
         self._calls = []
         words = operations(b"WRITE", calls)

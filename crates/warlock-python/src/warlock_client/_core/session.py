@@ -48,7 +48,7 @@ class Session:
             if self._is_kept or self.requests.active:
                 self._used_at = now()
             elif now() > self._used_at + IDLE_MAX:
-                self.close(IDLE)
+                self.close("shutdown", IDLE)
 
     async def opened(self, runtime: Runtime, deadline: float) -> None:
         """Waits until the session is open or lost."""
@@ -58,10 +58,10 @@ class Session:
         if self.failure:
             raise type(self.failure)(*self.failure.args)
 
-    def close(self, reason: str = "the client was closed") -> None:
+    def close(self, ending: str, reason: str) -> None:
         """Begins to close the session, without waiting."""
         self.is_closing = True
-        self.end(reason)
+        self.end(reason, ending)
 
     async def closed(self, runtime: Runtime) -> None:
         if self.lease.deadline < math.inf:
@@ -70,8 +70,8 @@ class Session:
             deadline = min(self.lease.deadline, now() + seconds)
             await runtime.until(self.changed, lambda: self.is_closed, deadline)
 
-    def end(self, reason: str) -> None:
-        self.lease.end(reason)
+    def end(self, reason: str, ending: str = "outage") -> None:
+        self.lease.end(ending, reason)
         self.changed.notify()
         self.requests.wake_all()
         self.alarm.ring()

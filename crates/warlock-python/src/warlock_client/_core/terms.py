@@ -21,6 +21,7 @@ class Terms:
     is_reentrant = False
     reads: tuple[bytes, ...] = ()  # The words that ask for values with the grant.
     candidate: str | None = None
+    period = 0.0  # Of a job that runs once.
 
     def __init__(
         self,
