@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { mock } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { connect, WarlockError } from 'warlock-web';
 
 /** @typedef {import('warlock-web').Section} Section */
@@ -20,10 +21,13 @@ const options = {
 
 const ofSection = settings.reads ? { ...options, reads: [name] } : options;
 
+/** @type {import('warlock-web').LockEvent[]} */
+const events = [];
+
 /** @param {string} credentials */
 function open(credentials) {
   const [discover, timeout] = [settings.discover ?? undefined, 1000 * settings.timeout];
-  return connect(addresses, { credentials, discover, timeout });
+  return connect(addresses, { credentials, discover, timeout, onEvent: (it) => events.push(it) });
 }
 
 // The threads of libuv's pool start with its first job and never end, so tests must not count them.
@@ -73,6 +77,24 @@ const actions = {
     };
     return warlock.section(name, work, ofSection);
   },
+  async once(argument) {
+    const [seconds, path] = argument.split(' ');
+    const failure = new Error('the work has failed');
+    const work = async (/** @type {Section} */ section) => {
+      let word;
+      while (!(word = await readFile(path, 'utf8'))) await setTimeout(20);
+      if (word === 'fail') throw failure;
+      if (word !== 'succeed') section.write('INCR', name);
+      if (word === 'miswrite') section.write('INCR', name, 'further');
+    };
+    const ofJob = { ttl: options.ttl, maxHold: options.maxHold, reads: ofSection.reads };
+    return warlock.once(name, Math.round(1000 * Number(seconds)), work, ofJob).then(
+      (hasRun) => (hasRun ? 'ran' : 'skipped'),
+      (error) => (error === failure ? 'failed' : Promise.reject(error)),
+    );
+  },
+  events: async () =>
+    events.map((it) => `${it.kind} ${it.token} ${it.waited} ${it.held}`).join(';'),
   misuse: () => lock.guard('LOCK.CHECK', name, 1),
   release: () => lock.release(),
   async login(path) {

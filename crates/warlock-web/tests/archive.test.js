@@ -58,10 +58,11 @@ test('the examples of the manual run in Node', async () => {
   await printed(examples('Yjs documents')[0]);
   const keys = [
     ['GET', 'report:state'],
+    ['GET', 'reports'],
     ['GET', 'party:cakes'],
     ['XLEN', 'notes:2'],
   ];
-  assert.deepEqual(await cluster.send(keys), ['done', '2', 1]);
+  assert.deepEqual(await cluster.send(keys), ['done', '1', '2', 1]);
 });
 
 test('the whiteboard of the manual works under the development server of Vite', async (t) => {
@@ -101,7 +102,8 @@ test('the types check a program', async () => {
      const app = register('n', { init, operations: { add: (it, n: number) => (it.n += n) } });
      export const sum: number = await app.call('add', 1);
      // @ts-expect-error
-     await app.call('add', 'one');`,
+     await app.call('add', 'one');
+     await using lock = await (await connect()).lock('typed');`,
   );
   await tool('tsc', '--strict', '--noEmit', '--module', 'nodenext', 'typed.ts');
 });

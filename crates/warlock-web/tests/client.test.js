@@ -472,6 +472,167 @@ test('several names are granted together, and a generator is refused', async () 
   );
 });
 
+test('a job runs once, also among the tasks of one client, and only a commit counts', async () => {
+  const warlock = await client();
+  const run = (work, options) => warlock.once('nightly', 40 * 86_400_000, work, options);
+  await assert.rejects(run(assert.fail), assert.AssertionError);
+  const lazy = async function* () {};
+  await assert.rejects(run(lazy), /generator/);
+  const force = () => warlock.command('LOCK.FORCE', 'nightly', 'a test');
+  await assert.rejects(run(force), { code: 'lost' });
+  const held = await warlock.lock('nightly');
+  await eventually(() => assert.rejects(run(assert.fail, { wait: 50 }), { code: 'lock-held' }));
+  const count = async (section) => {
+    section.write('SET', 'nightly', Number(await section.read('GET', 'nightly')) + 1);
+  };
+  const results = Promise.all(range(5).map(() => run(count, { reads: ['nightly'] })));
+  await held.release();
+  assert.deepEqual((await results).sort(), [false, false, false, false, true]);
+  assert.deepEqual([await run(assert.fail), await warlock.get('nightly')], [false, '1']);
+  for (const options of [{ shared: true }, { permits: 2 }, { also: ['b'] }, { reentrant: true }]) {
+    await assert.rejects(run(assert.fail, options), /the options of once/);
+  }
+  for (const period of [0, 0.5, '20h', Infinity]) {
+    await assert.rejects(warlock.once('nightly', period, assert.fail), /milliseconds/);
+  }
+  await assert.rejects(warlock.once('nightly', assert.fail), /name, period, function/);
+});
+
+test('a hook that fails gets each grant and one end', async (t) => {
+  const printed = t.mock.method(console, 'error', () => undefined);
+  const events = [];
+  const onEvent = (event) => {
+    if (events.push(event) % 2) throw new Error('at once');
+    return Promise.reject(new Error('later'));
+  };
+  const warlock = await client(undefined, { onEvent });
+  await warlock.withLock('hook:last', (lock) => lock.releaseAfter('INCR', 'hook'));
+  await assert.rejects(warlock.section('hook:failed', assert.fail));
+  const force = async (section) => {
+    section.write('INCR', 'hook');
+    await warlock.command('LOCK.FORCE', 'hook:forced', 'a test');
+    await eventually(() => assert.equal(events.length, 6));
+  };
+  await assert.rejects(warlock.section('hook:forced', force), { code: 'lost' });
+  await warlock.lock('hook:closed');
+  await warlock.close();
+  const ends = { last: 'released', failed: 'released', forced: 'lost', closed: 'lost' };
+  assert.deepEqual(
+    events.map((it) => `${it.name} ${it.kind}`),
+    Object.entries(ends).flatMap(([name, end]) => [`hook:${name} granted`, `hook:${name} ${end}`]),
+  );
+  assert.match(events[5].cause, /forced.*a test/);
+  assert.equal(printed.mock.callCount(), 8);
+  await assert.rejects(client(undefined, { onEvent: 'log' }), /a function/);
+});
+
+test('await using releases a lock, and reports its loss', async () => {
+  const warlock = await client();
+  const use = async (work) => {
+    await using lock = await warlock.lock('used');
+    await work(lock);
+  };
+  await use((lock) => lock.guard('INCR', 'used'));
+  await use((lock) => lock.release());
+  await assert.rejects(use(assert.fail), assert.AssertionError);
+  assert.deepEqual((await warlock.read('LOCK.INFO', 'used')).holders, []);
+  const force = () => warlock.command('LOCK.FORCE', 'used', 'a test');
+  await assert.rejects(use(force), { code: 'lost', outcome: 'executed' });
+});
+
+test('work that returns a call for its own lock fails, but it may start one', async () => {
+  const warlock = await client();
+  const calls = [
+    (work) => warlock.withLock('nested', work),
+    (work) => warlock.section('nested', work),
+    (work) => warlock.once('nested', 60_000, work),
+  ];
+  for (const inner of [...calls, () => warlock.lock('other', { also: ['nested'] })]) {
+    for (const outer of calls) {
+      const nested = outer(() => inner(assert.fail));
+      await assert.rejects(nested, { code: 'deadlock', message: /holds nested/ });
+    }
+  }
+  let started;
+  await calls[0](() => void (started = calls[0](() => 'later')));
+  assert.equal(await started, 'later');
+  assert.equal(await calls[0]((lock) => (void lock.release(), calls[0](() => 'free'))), 'free');
+  for (const mode of [{ shared: true }, { permits: 2 }]) {
+    const take = (work) => warlock.withLock('nested', work, mode);
+    assert.equal(await take(() => take(() => 'both')), 'both');
+  }
+});
+
+test('a call that may wait for its own caller causes a warning', async (t) => {
+  const warned = t.mock.method(process, 'emitWarning', () => undefined);
+  const warnings = () => warned.mock.calls.map((it) => /lock (own:.*) holds/.exec(it.arguments)[1]);
+  const warlock = await client();
+  const ending = new AbortController();
+  const wait = (name) =>
+    assert.rejects(warlock.lock(name, { signal: ending.signal }), { code: 'aborted' });
+  const block = warlock.withLock('own:block', async () => await wait('own:block'));
+  const unrelated = warlock.withLock('own:unrelated', () => block);
+  await eventually(() => assert.deepEqual(warnings(), ['own:block, which its caller']));
+  const waits = [wait('own:unrelated')];
+  await warlock.lock('own:plain');
+  waits.push(wait('own:plain'), wait('own:plain'));
+  await eventually(() =>
+    assert.deepEqual(warnings().slice(1), ['own:plain, which the same client']),
+  );
+  ending.abort();
+  await Promise.all([...waits, unrelated]);
+});
+
+test('reentrant calls share a grant and take turns, and other tasks wait', async () => {
+  const warlock = await client();
+  const enter = (work, options) => warlock.withLock('again', work, { reentrant: true, ...options });
+  const add = async () => warlock.set('again', Number(await warlock.get('again')) + 1);
+  const addTwice = (outer) =>
+    Promise.all(range(2).map(() => enter(() => enter((it) => add(assert.equal(it, outer))))));
+  await Promise.all(range(3).map(() => enter(addTwice)));
+  await enter(() => void enter((lock) => add().then(() => lock.guard('INCR', 'again'))));
+  assert.equal(await warlock.get('again'), '8');
+  await enter(async (outer) => {
+    const release = (lock) => lock.release();
+    await assert.rejects(enter(release), /outer call/);
+    await assert.rejects(enter(assert.fail, { shared: true }), { code: 'deadlock' });
+    await assert.rejects(enter(assert.fail, { maxHold: 1000 }), /outermost/);
+    const { promise, resolve } = Promise.withResolvers();
+    const first = enter(() => promise);
+    await assert.rejects(enter(assert.fail, { wait: 0 }), { code: 'lock-held' });
+    resolve();
+    await first;
+    assert.ok(outer.isHeld);
+  });
+  const { promise: ended, resolve } = Promise.withResolvers();
+  const token = (lock) => lock.token;
+  const [early, late] = await enter((lock) => [lock.token, ended.then(() => enter(token))]);
+  resolve();
+  assert.ok((await late) > early);
+  const lose = async (lock) => {
+    await warlock.command('LOCK.FORCE', 'again', 'a test');
+    await eventually(() => assert.ok(!lock.isHeld));
+  };
+  const losing = enter(async () => {
+    await assert.rejects(enter(lose), { code: 'lost', outcome: 'executed' });
+    await assert.rejects(enter(assert.fail), { code: 'lost', outcome: 'not-executed' });
+  });
+  await assert.rejects(losing, { code: 'lost' });
+});
+
+test('without AsyncLocalStorage, a returned call fails too, and reentrant is refused', async () => {
+  // With a document, the package takes Node for a page.
+  const source = `globalThis.document = new EventTarget();
+    const { connect } = await import('${PACKAGE}');
+    const warlock = await connect('${cluster.gateway(1)}', { timeout: ${PATIENCE_MS} });
+    const take = (work, options) => warlock.withLock('paged', work, options);
+    console.log(await take(() => take(() => 1)).catch((it) => it.code));
+    console.log(await take(() => 1, { reentrant: true }).catch((it) => it.message));
+    await warlock.close();`;
+  const { stdout } = await runNode('--input-type=module', '--eval', source);
+  assert.match(stdout, /^deadlock\nreentrant needs Node/);
+});
+
 test('observers follow an election', async () => {
   const warlock = await client();
   const election = warlock.election('leader');

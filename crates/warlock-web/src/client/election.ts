@@ -4,6 +4,7 @@ import { checkOptions, onAbort, pause } from '../util.js';
 import type { Limits } from './dispatcher.js';
 import { hasCode, WarlockError } from './error.js';
 import { Lock, type Locker, type LockOptions } from './lock.js';
+import { termsOf } from './terms.js';
 import { toCommand } from './values.js';
 
 const POLL_MS = 250;
@@ -34,7 +35,7 @@ export class Election {
     if (typeof candidate !== 'string' || !/^[!-~]{1,200}$/.test(candidate)) {
       throw new TypeError('a candidate is 1 to 200 printable ASCII characters without spaces');
     }
-    return Lock.acquire(this.locker, this.name, options, candidate);
+    return Lock.acquire(this.locker, termsOf(this.name, options, candidate)) as Promise<Lock>;
   }
 
   /** The present leader, or null. */

@@ -31,6 +31,7 @@ export class WarlockError extends Error {
      * - `unreachable`: no node has answered within `timeout`. In a browser, a page that
      *   `gateway.origins` lacks gets this too.
      * - `lost`: a lock or session has ended, or may have.
+     * - `deadlock`: a call would wait for a lock that its caller holds.
      * - `aborted`: the call's signal has aborted.
      * - `closed`: the client or object is closed.
      *

@@ -2,6 +2,7 @@
 
 import { Ending } from '../util.js';
 import { Roster } from './roster.js';
+import type { Terms } from './terms.js';
 import type { SessionChange } from './transport.js';
 import type { Reply } from './values.js';
 
@@ -17,6 +18,7 @@ export const OVERDUE: Loss = { kind: 'overdue', reason: 'it was held for longer 
 export const GONE: Loss = { kind: 'fenced', reason: 'the cluster has ended the hold' };
 
 export class LockRequest {
+  readonly name: string;
   /** The token of the grant, or 0. */
   token = 0;
   /** The log time of the grant, and when this client has heard of it by the clock of leases. */
@@ -31,18 +33,27 @@ export class LockRequest {
   readonly over = new Ending();
   /** Whether the holder has begun to release the lock. */
   isReleasing = false;
+  /** Whether the request is that of a job which has succeeded within its period. */
+  isSkipped = false;
   index = -1;
 
   constructor(
-    readonly name: string,
+    readonly terms: Terms,
     readonly owner: string,
     /** The longest hold and when the request was made, by the clock of leases. */
     readonly hold: { ms: number; requestedAt: number } | undefined,
-  ) {}
+  ) {
+    this.name = terms.name;
+  }
 
   interrupt(): void {
     this.over.abort();
     this.news.abort();
+  }
+
+  skip(): void {
+    this.isSkipped = true;
+    this.interrupt();
   }
 
   /** The first loss counts. */

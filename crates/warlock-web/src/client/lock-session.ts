@@ -5,9 +5,11 @@ import { now, performance } from './clock.js';
 import type { Dispatcher, Limits } from './dispatcher.js';
 import { hasCode, WarlockError } from './error.js';
 import { GONE, LockRequest, LockRequests, lossOf, OVERDUE } from './lock-request.js';
+import { OwnWaits } from './own-waits.js';
 import type { Observer, Session } from './session.js';
 import { IDLE_MS, type Sessions } from './sessions.js';
 import { processName } from './system.js';
+import type { Terms } from './terms.js';
 import type { SessionEvent, Snapshot } from './transport.js';
 import type { Command, Reply } from './values.js';
 
@@ -20,6 +22,7 @@ export class LockSessions {
   /** By TTL. */
   readonly #current = new Map<number, LockSession>();
   readonly #opening = new Map<number, Promise<LockSession>>();
+  readonly #ownWaits = new OwnWaits(() => [...this.#current.values()].flatMap((it) => it.requests));
 
   constructor(readonly sessions: Sessions) {}
 
@@ -40,7 +43,7 @@ export class LockSessions {
     const session = await this.sessions.open({ ttl, name }, limits).finally(() => {
       this.#opening.delete(ttl);
     });
-    const opened = new LockSession(session, this.sessions.dispatcher, name);
+    const opened = new LockSession(session, this.sessions.dispatcher, name, this.#ownWaits);
     this.#current.set(ttl, opened);
     onAbort([session.signal], () => this.#current.get(ttl) === opened && this.#current.delete(ttl));
     session.start();
@@ -61,6 +64,8 @@ export class LockSession implements Observer {
   #count = 0;
   /** Whether the session ends with its last request. */
   #isRetired = false;
+  /** Why the cluster has refused a release. Only the end of the session frees that lock. */
+  #denial: string | undefined;
   #usedAt = performance.now();
   /** Whether a request has had to queue while the session had others. */
   isContended = false;
@@ -69,6 +74,7 @@ export class LockSession implements Observer {
     readonly session: Session,
     readonly dispatcher: Dispatcher,
     private readonly label: string,
+    private readonly ownWaits: OwnWaits,
   ) {
     this.id = `${session.id}`;
     session.observer = this;
@@ -82,15 +88,20 @@ export class LockSession implements Observer {
     });
   }
 
+  get requests(): LockRequest[] {
+    return this.#requests.all;
+  }
+
   get takesRequests(): boolean {
     return !this.#isRetired && this.session.isAlive;
   }
 
   /** Registers a request before it is sent, because its grant may overtake the reply. */
-  enter(name: string, candidate: string | undefined, maxHold: number): LockRequest {
+  enter(terms: Terms): LockRequest {
+    const { candidate, maxHold } = terms;
     const owner = `${candidate ?? this.label}#${this.id}.${(this.#count += 1)}`;
     const hold = maxHold === Infinity ? undefined : { ms: maxHold, requestedAt: now() };
-    const request = new LockRequest(name, owner, hold);
+    const request = new LockRequest(terms, owner, hold);
     this.#requests.add(request);
     if (this.#requests.size === 1) this.session.setUsed(true);
     return request;
@@ -157,7 +168,8 @@ export class LockSession implements Observer {
     if (event.kind === 'granted') {
       this.#found(event, event.values);
     } else if (event.kind === 'withdrawn') {
-      request?.news.abort();
+      if (event.cause === 'done' && !request?.token) request?.skip();
+      else request?.news.abort();
     } else if (event.kind === 'ended' && request && [0, event.token].includes(request.token)) {
       if (request.isReleasing && event.cause === 'released') return;
       request.lose(lossOf(event));
@@ -167,6 +179,7 @@ export class LockSession implements Observer {
 
   check(): number {
     this.#closeIfSpent();
+    this.ownWaits.scanIfDue();
     let dueMs = Infinity;
     for (const request of this.#limited) {
       if (request.isReleasing || !this.lasts(request)) continue;
@@ -229,7 +242,10 @@ export class LockSession implements Observer {
         return;
       } catch (error) {
         // The cluster ends a wait when it takes the right away, but not a grant.
-        if (hasCode(error, 'NOPERM') && token) this.#isRetired = true;
+        if (hasCode(error, 'NOPERM') && token) {
+          this.#isRetired = true;
+          this.#denial = `denied: ${(error as WarlockError).message}`;
+        }
         const isRefused =
           error instanceof WarlockError && error.isPermanent && error.status !== 401;
         if (isRefused) return this.#closeIfSpent();
@@ -241,6 +257,7 @@ export class LockSession implements Observer {
   #closeIfSpent(): void {
     if (this.#requests.size > 0 || !this.session.serials.isIdle) return;
     const isSpent = this.#isRetired || performance.now() > this.#usedAt + IDLE_MS;
-    if (isSpent && this.session.isAlive) this.session.close().catch(() => undefined);
+    if (!isSpent || !this.session.isAlive) return;
+    this.session.closeFor(this.#denial ?? 'shutdown: the session is idle').catch(() => undefined);
   }
 }

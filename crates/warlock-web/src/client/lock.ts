@@ -1,46 +1,21 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 /** Native locks. They belong to a session, so they are kept for as long as this program runs. */
 
 import { checkOptions, keepCurrent } from '../util.js';
 import type { Calls } from './calls.js';
 import type { Catalog } from './catalog.js';
-import { checkTime, performance } from './clock.js';
+import { performance } from './clock.js';
 import { hasCode, WarlockError, type Outcome } from './error.js';
+import { Reporter, type Hook } from './events.js';
 import { GONE, OVERDUE, type LockRequest } from './lock-request.js';
 import type { LockSession, LockSessions } from './lock-session.js';
-import {
-  append,
-  toArgument,
-  toCommand,
-  toFlatCommand,
-  toText,
-  type Command,
-  type Reply,
-  type Word,
-} from './values.js';
+import type { Terms } from './terms.js';
+import { append, toFlatCommand, toReason, toText } from './values.js';
+import type { Command, Reply, Word } from './values.js';
 import { Waiter, type Grant } from './waiter.js';
 
 /** How long a call that has found the lock lost waits for the stream to tell why. */
 const CAUSE_WAIT_MS = 1000;
-
-const REASON_BYTES_MAX = 1024;
-
-const READS_MAX = 16;
-
-/** The start of a reason. No reason may keep a lock from being released. */
-function shortened(reason: unknown): string {
-  if (reason === '') return reason;
-  const bytes = new Uint8Array(REASON_BYTES_MAX);
-  const { written } = new TextEncoder().encodeInto(String(reason), bytes);
-  return new TextDecoder().decode(bytes.subarray(0, written));
-}
-
-function checkedReads(keys: readonly string[]): string[] {
-  if (!Array.isArray(keys) || keys.some((it) => typeof it !== 'string')) {
-    throw new TypeError("reads is a list of keys, such as ['balance']");
-  }
-  if (keys.length > READS_MAX) throw new RangeError(`reads has at most ${READS_MAX} keys`);
-  return [...new Set<string>(keys)].map(toArgument) as string[];
-}
 
 export interface LockOptions {
   /**
@@ -83,6 +58,7 @@ export interface Locker {
   locks: LockSessions;
   calls: Calls;
   catalog: Catalog;
+  hook: Hook | undefined;
 }
 
 /**
@@ -100,48 +76,40 @@ export class Lock {
   #ending: AbortController | undefined;
   /** The result of the first release, which is undefined if that has found the lock lost. */
   #released: Promise<unknown> | undefined;
-  private readonly request: LockRequest;
+  readonly #reporter: Reporter | undefined;
+  /** @internal The reentrant calls that share the grant now. */
+  entries = 0;
+  /** @internal */
+  readonly request: LockRequest;
   private readonly locks: LockSession;
+  private readonly calls: Calls;
 
   private constructor(
     { request, locks }: Grant,
-    private readonly calls: Calls,
+    /** @internal */
+    readonly locker: Locker,
     /** That of the calls when the lock was requested. */
     private readonly epoch: number,
+    requestedAt: number,
   ) {
     this.request = request;
     this.locks = locks;
+    this.calls = locker.calls;
     this.name = request.name;
     this.token = request.token;
     this.#token = `${request.token}`;
+    if (!locker.hook) return;
+    this.#reporter = new Reporter(locker.hook, request, requestedAt);
+    request.onLoss = () => this.#onLoss();
+    if (request.loss) this.#onLoss();
   }
 
-  /** @internal Throws at once if an argument is wrong. */
-  static acquire(
-    { locks, calls }: Locker,
-    name: string,
-    options: SectionOptions,
-    candidate?: string,
-  ): Promise<Lock> {
-    const { wait = Infinity, ttl = 30_000, maxHold = Infinity } = options;
-    const { shared, permits, also = [], signal } = options;
-    if (wait !== Infinity) checkTime('wait', wait, 0);
-    if (maxHold !== Infinity) checkTime('maxHold', maxHold, 1);
-    checkTime('ttl', ttl, 1000);
-    if (Array.isArray(name) || !Array.isArray(also)) {
-      throw new TypeError("lock several names as in lock('a', { also: ['b', 'c'] })");
-    }
-    if (shared && permits !== undefined) {
-      throw new WarlockError('ERR', 'give either shared or permits', 'not-executed', 400);
-    }
-    const first = toArgument(name) as string;
-    const others = [...(also as string[])].map(toArgument) as string[];
-    const mode =
-      permits === undefined ? (shared ? ['SHARED'] : []) : toCommand(['PERMITS', permits]);
-    const reads = options.reads === undefined ? [] : checkedReads(options.reads);
-    const { epoch } = calls;
-    const terms = { name: first, also: others, reads, mode, wait, ttl, maxHold, candidate, signal };
-    return new Waiter(locks, terms).wait().then((grant) => new Lock(grant, calls, epoch));
+  /** @internal Only a job that is skipped gets no lock. */
+  static acquire(locker: Locker, terms: Terms): Promise<Lock | undefined> {
+    const { epoch } = locker.calls;
+    const requestedAt = locker.hook ? performance.now() : 0;
+    const granted = new Waiter(locker.locks, terms).wait();
+    return granted.then((grant) => grant && new Lock(grant, locker, epoch, requestedAt));
   }
 
   /** Aborts when the lock is released or lost. Stop the work that it protects then. */
@@ -149,7 +117,7 @@ export class Lock {
     if (!this.#ending) {
       const { isHeld } = this;
       this.#ending = new AbortController();
-      this.request.onLoss = () => this.#ending!.abort(this.lostError());
+      this.request.onLoss = () => this.#onLoss();
       if (!isHeld) this.#ending.abort(this.lostError());
       keepCurrent(this.#ending.signal, () => this.isHeld);
     }
@@ -191,6 +159,7 @@ export class Lock {
 
   /** As `guard`, and releases the lock in the same step, even if the command fails. */
   async releaseAfter(...args: Word[]): Promise<Reply> {
+    this.#checkOutermost();
     const guarded = [...this.#guardPrefix(), ...toFlatCommand(args)];
     if (!this.isHeld) throw this.#fencedError();
     const reply = await this.#releaseBy(async () => {
@@ -211,11 +180,12 @@ export class Lock {
    */
   async release(options: ReleaseOptions = {}): Promise<void> {
     checkOptions('release', options, 'reason');
+    this.#checkOutermost();
     if (this.#released) {
       if ((await this.#released.catch(() => true)) === undefined) throw this.lostError();
       return;
     }
-    const reason = shortened(options.reason ?? '');
+    const reason = toReason(options.reason ?? '');
     const extra = reason ? ['REASON', reason] : [];
     if (!this.isHeld) {
       await (this.#released = this.#giveBackLost(extra));
@@ -237,6 +207,18 @@ export class Lock {
       }
     });
     if (!isReleased) throw this.lostError();
+  }
+
+  /** Releases the lock at the end of `await using`. As `withLock`, it fails only with `lost`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.leave();
+  }
+
+  /** @internal Releases after work, which a failed release must not make look undone. */
+  leave(): Promise<void> {
+    return this.release().catch((error: unknown) => {
+      if (hasCode(error, 'lost')) throw this.lostError('executed');
+    });
   }
 
   /** @internal Sends `LOCK.COMMIT` with these steps. Returns its reply, unless the lock is lost. */
@@ -272,6 +254,19 @@ export class Lock {
     return new WarlockError('lost', detail, outcome);
   }
 
+  #onLoss(): void {
+    // A release that is under way may still succeed, and reports the end itself.
+    if (!this.#isLetGo) this.#reporter?.end(this.request.loss?.reason);
+    this.#ending?.abort(this.lostError());
+  }
+
+  #checkOutermost(): void {
+    if (this.entries === 0) return;
+    throw new TypeError(
+      `a reentrant call shares ${this.name}: leave the release to the outer call`,
+    );
+  }
+
   #guardPrefix(): Command {
     return ['LOCK.GUARD', this.name, this.#token];
   }
@@ -296,9 +291,11 @@ export class Lock {
     try {
       const result = await release();
       if (result === undefined) await this.#noteLoss();
+      this.#reporter?.end(result === undefined ? this.request.loss?.reason : undefined);
       this.locks.forget(this.request);
       return result;
     } catch (error) {
+      this.#reporter?.end(this.request.loss?.reason);
       this.locks.abandon(this.request);
       throw error;
     }

@@ -2,10 +2,11 @@
 
 import type { Catalog } from './catalog.js';
 import { hasCode, WarlockError } from './error.js';
-import type { Lock, LockOptions } from './lock.js';
+import type { Lock } from './lock.js';
+import type { Terms } from './terms.js';
 import { append, toFlatCommand, toText, type Command, type Reply, type Word } from './values.js';
 
-/** The reads and writes of the function that `section` runs. */
+/** The reads and writes of the function that `section` or `once` runs. */
 export class Section {
   readonly #writes: Command[] = [];
   /** Under a semaphore, the cluster refuses a write to a key of these. */
@@ -20,7 +21,7 @@ export class Section {
   constructor(
     private readonly lock: Lock,
     private readonly catalog: Catalog,
-    private readonly mode: Pick<LockOptions, 'shared' | 'permits'>,
+    private readonly terms: Terms,
   ) {}
 
   /** The fencing token. A later grant has a greater one. */
@@ -44,7 +45,7 @@ export class Section {
     if (writeCount > 0 && (await this.#missesWrite(command, writeCount))) {
       throw new TypeError('the read would not see a write that this section has collected');
     }
-    if ((this.mode.permits ?? 1) > 1) this.#reads.push(command);
+    if (this.terms.permits > 1 && this.terms.permits < Infinity) this.#reads.push(command);
     const value = this.lock.takeValue(command);
     return value === undefined ? await this.lock.execute(command, true) : value;
   }
@@ -55,7 +56,7 @@ export class Section {
    */
   write(...args: Word[]): void {
     const command = toFlatCommand(args);
-    if (this.mode.shared) {
+    if (this.terms.permits === Infinity) {
       throw new TypeError('a section cannot write under a shared lock: take an exclusive one');
     }
     if (!this.lock.isHeld) throw this.signal.reason;
@@ -64,7 +65,8 @@ export class Section {
 
   /** @internal */
   async commit(): Promise<void> {
-    if (this.#writes.length === 0) {
+    // Only a commit marks a job as done.
+    if (this.#writes.length === 0 && this.terms.period === 0) {
       // The reads were made under the lock, so only a loss is a failure.
       return this.lock.release().catch((error: unknown) => {
         if (hasCode(error, 'lost')) throw error;

@@ -49,6 +49,8 @@ export class Session {
   failure: WarlockError | undefined;
   readonly #ending = new AbortController();
   #isOver = false;
+  /** Why the session is over, for the history. */
+  #reason = '';
   #timer: Timer | undefined;
   /** Whether somebody relies on the session, which then keeps Node from exiting. */
   #isUsed = true;
@@ -85,24 +87,36 @@ export class Session {
   get isAlive(): boolean {
     if (!this.#isOver) this.owner.standby.catchUp();
     if (!this.#isOver && !this.lease.lasts) {
-      const { message } = this.failure ?? this.owner.transport.nodes.failure;
-      this.lose(`no renewal was confirmed in time (${message})`);
+      const { message, status } = this.failure ?? this.owner.transport.nodes.failure;
+      this.lose(
+        `no renewal was confirmed in time (${message})`,
+        status === 401 ? 'denied' : 'outage',
+      );
     }
     return !this.#isOver;
   }
 
   /** Ends the session, which deletes its keys and releases its locks. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return this.closeFor('shutdown: the program has closed the session');
+  }
+
+  /** @internal A session that was lost before keeps that reason. */
+  async closeFor(reason: string): Promise<void> {
+    this.#reason ||= reason;
     this.#end('it was closed');
     clearTimeout(this.#timer);
-    await this.owner.closeOnCluster(this.serials).finally(() => this.owner.forget(this));
+    const closed = this.owner.closeOnCluster(this.serials, this.#reason);
+    await closed.finally(() => this.owner.forget(this));
   }
 
   /** @internal */
   start(): void {
     this.check();
     // Nobody may rely on a session that nothing renews.
-    this.#keep().catch((error: unknown) => this.lose(`its renewals have failed: ${String(error)}`));
+    this.#keep().catch((error: unknown) => {
+      this.lose(`its renewals have failed: ${String(error)}`, 'failure');
+    });
   }
 
   /** @internal Sets whether somebody relies on the session. */
@@ -140,8 +154,9 @@ export class Session {
   }
 
   /** @internal Ends the session here, and on the cluster once its holders have had time to stop. */
-  lose(reason: string): void {
+  lose(reason: string, kind: 'outage' | 'denied' | 'failure' = 'outage'): void {
     if (this.#isOver) return;
+    this.#reason = `${kind}: ${reason}`;
     const graceMs = this.lease.ttl - this.lease.trustedMs;
     this.#stoppedAt = performance.now() + graceMs;
     this.#end(reason);
@@ -193,7 +208,7 @@ export class Session {
       } catch (error) {
         if (!(error instanceof WarlockError)) throw error;
         if (hasCode(error, 'NOSESSION')) this.lose('the cluster no longer has it');
-        if (hasCode(error, 'NOPERM')) this.lose(error.message);
+        if (hasCode(error, 'NOPERM')) this.lose(error.message, 'denied');
         // A new password may still be on its way to the file.
         await pause(lease.ttl / 16, signal, true);
       }
@@ -259,6 +274,6 @@ export class Session {
     if (this.isAlive) return this.owner.raiseOnCluster(this.id, lowest, deadline);
     await pause(Math.min(this.#stoppedAt, deadline) - performance.now(), this.owner.closing);
     if (deadline < this.#stoppedAt) throw this.owner.transport.nodes.failure;
-    await this.owner.closeOnCluster(this.serials, deadline);
+    await this.owner.closeOnCluster(this.serials, this.#reason, deadline);
   }
 }

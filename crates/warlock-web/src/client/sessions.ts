@@ -10,7 +10,7 @@ import { Session, type SessionOptions } from './session.js';
 import { Standby } from './standby.js';
 import { processName } from './system.js';
 import type { Transport } from './transport.js';
-import { toCommand } from './values.js';
+import { toCommand, toReason } from './values.js';
 
 /** How long a session outlasts its last lock, and the thread its last session. */
 export const IDLE_MS = 60_000;
@@ -18,6 +18,8 @@ export const IDLE_MS = 60_000;
 /** The session for writes without a lock needs no stream and no timer: writes renew it. */
 const WRITING_TTL_MS = 3_600_000;
 const WRITING_RENEWAL_MS = WRITING_TTL_MS / 6;
+
+const SHUTDOWN = 'shutdown: the program has closed its client';
 
 export class Sessions {
   readonly transport: Transport;
@@ -69,8 +71,8 @@ export class Sessions {
     const raise = (lowest: number, limit: number) => this.raiseOnCluster(id, lowest, limit);
     const serials = new Serials(id, raise, this.unsettled);
     // Another queue of calls has been faster.
-    if (this.#writing?.serials.isUsable) this.closeOnCluster(serials).catch(() => undefined);
-    else this.#writing = { serials, renewedAt: sentAt };
+    if (!this.#writing?.serials.isUsable) this.#writing = { serials, renewedAt: sentAt };
+    else this.closeOnCluster(serials, 'shutdown: the session is unused').catch(() => undefined);
     return this.#writing.serials;
   }
 
@@ -86,9 +88,11 @@ export class Sessions {
     });
   }
 
-  async closeOnCluster(serials: Serials, deadline?: number): Promise<void> {
+  /** The history shows the reason for each lock that the session still has. */
+  async closeOnCluster(serials: Serials, reason: string, deadline?: number): Promise<void> {
+    const command = ['SESSION.CLOSE', `${serials.session}`, 'REASON', toReason(reason)];
     try {
-      await this.dispatcher.send(['SESSION.CLOSE', `${serials.session}`], { deadline });
+      await this.dispatcher.send(command, { deadline });
     } catch (error) {
       if (!hasCode(error, 'NOSESSION', 'closed')) throw error;
     }
@@ -104,8 +108,8 @@ export class Sessions {
   async close(): Promise<void> {
     this.closing.abort();
     clearTimeout(this.#idle);
-    const closed = [...this.#all].map((it) => it.close());
-    if (this.#writing) closed.push(this.closeOnCluster(this.#writing.serials));
+    const closed = [...this.#all].map((it) => it.closeFor(SHUTDOWN));
+    if (this.#writing) closed.push(this.closeOnCluster(this.#writing.serials, SHUTDOWN));
     this.#writing = undefined;
     this.standby.stop();
     await Promise.allSettled(closed);

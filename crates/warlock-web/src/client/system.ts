@@ -43,7 +43,14 @@ interface Stats {
   isFile(): boolean;
 }
 
+/** The part of `AsyncLocalStorage` that the package uses. */
+export interface Context<T> {
+  getStore(): T | undefined;
+  run<A, R>(store: T, work: (argument: A) => R, argument: A): R;
+}
+
 interface Modules {
+  async_hooks: { AsyncLocalStorage: new <T>() => Context<T> };
   buffer: { Buffer: { byteLength(text: string): number } };
   crypto: { X509Certificate: new (der: Uint8Array) => unknown };
   'dns/promises': { lookup(host: string, options: { all: true }): Promise<{ address: string }[]> };

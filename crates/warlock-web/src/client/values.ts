@@ -24,6 +24,8 @@ export type Reply =
 /** The name and the arguments of a command, ready to be sent. */
 export type Command = (string | Uint8Array)[];
 
+const REASON_BYTES_MAX = 1024;
+
 /** Checks the arguments, and copies those that the application could still change. */
 export function toCommand(args: readonly Word[]): Command {
   if (args.length === 0) throw new TypeError('a command needs a name');
@@ -45,6 +47,14 @@ export function toArgument(arg: Word): string | Uint8Array {
   if (typeof arg === 'bigint') return String(arg);
   const kind = arg === null ? 'null' : typeof arg === 'number' ? arg : typeof arg;
   throw new TypeError(`an argument is a string, a finite number or a Uint8Array, not ${kind}`);
+}
+
+/** The start of a reason. No reason may keep a lock from being released. */
+export function toReason(reason: unknown): string {
+  if (reason === '') return reason;
+  const bytes = new Uint8Array(REASON_BYTES_MAX);
+  const { written } = new TextEncoder().encodeInto(String(reason), bytes);
+  return new TextDecoder().decode(bytes.subarray(0, written));
 }
 
 /** Adds words to a command. Unlike `concat`, a loop needs no call into the runtime. */

@@ -6,6 +6,7 @@ import type { Dispatcher, Request } from './dispatcher.js';
 import { abortedError, closedError, hasCode, WarlockError } from './error.js';
 import { OVERDUE, type LockRequest } from './lock-request.js';
 import type { LockSession, LockSessions } from './lock-session.js';
+import type { Terms } from './terms.js';
 import { toCommand, type Command, type Reply } from './values.js';
 
 /** The pause after a request that has failed. */
@@ -16,20 +17,6 @@ const ANSWER_MS = 1000;
 
 /** A short wait asks a second node after this time. */
 const HEDGE_MIN_MS = 500;
-
-export interface Terms {
-  name: string;
-  /** The arguments for the mode and the other names. */
-  mode: Command;
-  also: readonly string[];
-  /** The keys whose values are to come with the grant. */
-  reads: readonly string[];
-  wait: number;
-  ttl: number;
-  maxHold: number;
-  candidate: string | undefined;
-  signal: AbortSignal | undefined;
-}
 
 export interface Grant {
   locks: LockSession;
@@ -53,9 +40,9 @@ export class Waiter {
     this.#answerBy = time + Math.max(terms.wait, ANSWER_MS);
   }
 
-  /** Returns the grant. Queues again after a lost session. */
-  async wait(): Promise<Grant> {
-    const { name, candidate, maxHold, ttl, signal } = this.terms;
+  /** Returns the grant, unless a job is to be skipped. Queues again after a lost session. */
+  async wait(): Promise<Grant | undefined> {
+    const { name, ttl, signal } = this.terms;
     const undo = signal && onAbort([signal], () => this.#request?.interrupt());
     try {
       for (;;) {
@@ -64,7 +51,7 @@ export class Waiter {
         if (this.#isStopped()) throw abortedError();
         // A session that has ended meanwhile would tell the request nothing.
         if (known || locks.session.isAlive) {
-          const request = (this.#request = locks.enter(name, candidate, maxHold));
+          const request = (this.#request = locks.enter(this.terms));
           try {
             await this.#contend(locks, request);
             if (!request.over.aborted && locks.lasts(request)) return { locks, request };
@@ -72,12 +59,13 @@ export class Waiter {
               throw new WarlockError('lost', `${name}: ${OVERDUE.reason}`);
           } catch (error) {
             if (hasCode(error, 'NOSESSION')) locks.session.lose('the cluster no longer has it');
-            if (locks.session.isAlive) {
+            if (locks.session.isAlive && !request.isSkipped) {
               locks.abandon(request);
               throw error;
             }
           }
           locks.abandon(request);
+          if (request.isSkipped) return undefined;
         }
         const { failure } = locks.session;
         if (failure?.code === 'NOPERM') throw failure;
@@ -151,7 +139,7 @@ export class Waiter {
       } catch (error) {
         if (sent.doubts > 0) locks.doubt(request);
         await this.#recover(error, request.over);
-        if (request.loss) return;
+        if (request.loss || request.isSkipped) return;
         continue;
       }
       if (sent.doubts > 0) locks.doubt(request);
@@ -161,6 +149,10 @@ export class Waiter {
         locks.grant(request, token, reply[1] as number);
         // The snapshot of a new stream may have told of the grant first, without its values.
         if (request.token === token) request.values ??= reply[2] as Reply[] | undefined;
+      }
+      if (reply === 'DONE' && !request.token) {
+        request.skip();
+        locks.forget(request);
       }
       if (reply !== 'QUEUED') break;
       locks.noteQueued();
@@ -182,6 +174,10 @@ export class Waiter {
       const cancel = ['LOCK.CANCEL', request.name, request.owner];
       const token = await this.#dispatcher.send(cancel, limits);
       if (typeof token === 'number' && !request.hold) locks.grant(request, token, 0);
+      // The cancellation may have overtaken the news that the job has succeeded.
+      if (token === null && this.terms.period > 0) {
+        await locks.session.catchUp(Math.min(deadline - performance.now(), ANSWER_MS));
+      }
       if (isDone(request)) return;
       if (token === null) locks.forget(request);
     } else {
@@ -192,12 +188,13 @@ export class Waiter {
   }
 
   #acquire(locks: LockSession, request: LockRequest, answerBy: number): Request {
-    const { wait, mode, also, reads } = this.terms;
+    const { wait, mode, also, reads, period } = this.terms;
     const build = () => {
       const words: Command = ['LOCK.ACQUIRE', request.name, request.owner, 'SESSION', locks.id];
       if (wait === Infinity) words.push('QUEUE', '0');
       else if (wait > 0) words.push('QUEUE', `${Math.max(Math.ceil(this.#leftMs()), 1)}`);
       if (request.hold) words.push('HOLD', `${request.hold.ms}`);
+      if (period > 0) words.push('ONCE', `${period}`);
       if (mode.length > 0) words.push(...mode);
       if (this.locks.sessions.isSettled) reads.forEach((key) => words.push('READ', key));
       return also.length > 0 ? words.concat('ALSO', also) : words;

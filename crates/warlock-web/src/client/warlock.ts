@@ -8,26 +8,29 @@ import { checkTime } from './clock.js';
 import { Credentials } from './credentials.js';
 import { Dispatcher } from './dispatcher.js';
 import { Election } from './election.js';
-import { hasCode, WarlockError } from './error.js';
+import { WarlockError } from './error.js';
+import type { LockEvent } from './events.js';
 import { Feed, type FeedOptions } from './feed.js';
 import type { Http } from './http/http.js';
 import type { HttpTransport } from './http/transport.js';
 import { LockSessions } from './lock-session.js';
-import { Lock, type Locker, type LockOptions, type SectionOptions } from './lock.js';
+import type { Lock, Locker, LockOptions, SectionOptions } from './lock.js';
 import type { Login, LoginFiles } from './login.js';
+import { acquire, outsideOfBlocks } from './nesting.js';
 import { Nodes } from './nodes.js';
-import { Section } from './section.js';
+import type { Section } from './section.js';
 import { Session, type SessionOptions } from './session.js';
 import { Sessions } from './sessions.js';
 import { nodeProcess } from './system.js';
+import { termsOf } from './terms.js';
 import type { Transport } from './transport.js';
 import { loadHttp, loadResp } from './transports.js';
 import { isResp } from './urls.js';
 import { toCommand, toFlatCommand, toText, type Reply, type Word } from './values.js';
+import { LOCK_OPTIONS, once, section, withLock } from './work.js';
+import type { OnceOptions, WithLockOptions } from './work.js';
 
 const CLOSE_MS = 1000;
-
-const LOCK_OPTIONS = 'wait ttl shared permits also maxHold signal';
 
 /** A node does not queue these commands, so they would act on the shared connection. */
 const CONTROLS_TRANSACTION = /^(multi|exec|discard|watch|reset|quit)$/i;
@@ -42,6 +45,11 @@ export interface Options extends Login, LoginFiles, ObjectsOptions {
    * that gives URLs. A browser remembers the nodes for the next visit. Turn it off behind a proxy.
    */
   discover?: boolean;
+  /**
+   * Gets each grant of a lock, and then its release or its loss. It is not awaited, and its errors
+   * go to the console. It runs on the event loop, so in a page it must not block.
+   */
+  onEvent?: (event: LockEvent) => unknown;
 }
 
 export interface SetOptions {
@@ -89,6 +97,7 @@ export class Warlock {
 
   private constructor(
     private readonly transport: Transport,
+    onEvent: Options['onEvent'],
     /** The transport again, if it is that to gateways. */
     private readonly gateways?: HttpTransport,
   ) {
@@ -97,18 +106,22 @@ export class Warlock {
     this.patient = new Calls(dispatcher, sessions, catalog, Infinity);
     this.#calls = new Calls(dispatcher, sessions, catalog, transport.timeoutMs);
     this.#sessions = sessions;
-    this.#locker = { locks: new LockSessions(sessions), calls: this.#calls, catalog };
+    const hook = onEvent && ((event: LockEvent) => outsideOfBlocks(onEvent, event));
+    this.#locker = { locks: new LockSessions(sessions), calls: this.#calls, catalog, hook };
   }
 
   /** @internal */
   static async connect(urls: string | readonly string[] | undefined, options: Options) {
     const ofObjects = 'group iceServers storage period';
     const ofLogin = 'user password token credentials ca';
-    checkOptions('connect', options, `${ofLogin} timeout hedge discover ${ofObjects}`);
-    const { timeout = 10_000, hedge = 1000 } = options;
+    checkOptions('connect', options, `${ofLogin} timeout hedge discover onEvent ${ofObjects}`);
+    const { timeout = 10_000, hedge = 1000, onEvent } = options;
     const { discover = urls === undefined || nodeProcess !== undefined } = options;
     if (timeout !== Infinity) checkTime('timeout', timeout, 1);
     checkTime('hedge', hedge, 1);
+    if (onEvent !== undefined && typeof onEvent !== 'function') {
+      throw new TypeError('onEvent is a function that takes an event');
+    }
     const own = typeof location === 'undefined' ? [] : [location.origin];
     const credentials = new Credentials(options);
     const needsTls = credentials.current.pems !== undefined;
@@ -117,13 +130,13 @@ export class Warlock {
     let warlock: Warlock;
     if (isResp(nodes.first)) {
       const Resp = await loadResp();
-      warlock = new Warlock(new Resp(settings));
+      warlock = new Warlock(new Resp(settings), onEvent);
     } else {
       const Gateways = await loadHttp();
       const gateways = new Gateways(settings, options);
       // Until it has a session, a page goes on with whichever cluster serves its origin.
       if (urls !== undefined) gateways.keepToCluster();
-      warlock = new Warlock(gateways, gateways);
+      warlock = new Warlock(gateways, onEvent, gateways);
     }
     await warlock.transport.start();
     return warlock;
@@ -239,9 +252,11 @@ export class Warlock {
    * A waiter keeps its queue position when its node fails, and queues again if its session is lost.
    * Locks with the same `ttl` share a session, whose stream tells of grants and losses.
    */
-  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    checkOptions('lock', options, LOCK_OPTIONS);
-    return Lock.acquire(this.#locker, name, options);
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return rejecting(() => {
+      checkOptions('lock', options, LOCK_OPTIONS);
+      return acquire(this.#locker, termsOf(name, options), (granted) => granted as Promise<Lock>);
+    });
   }
 
   /** The election of this name. Nothing is sent yet. */
@@ -255,50 +270,37 @@ export class Warlock {
    * release. If `work` throws, a write fails or the lock is `lost`, nothing is written. The
    * `outcome` of an error tells what became of the writes.
    */
-  async section<T>(
+  section<T>(
     name: string,
     work: (section: Section) => Promise<T> | T,
     options?: SectionOptions,
   ): Promise<T> {
-    const { catalog } = this.#locker;
-    const granted = this.#lockFor('section', name, work, options);
-    // The first read needs the catalog, which can share the round trip of the lock.
-    if (!catalog.isLoaded) catalog.load().catch(() => undefined);
-    const lock = await granted;
-    try {
-      const section = new Section(lock, catalog, { ...options });
-      const result = finished(await work(section));
-      await section.commit();
-      return result;
-    } catch (error) {
-      return releaseAndThrow(lock, error);
-    }
+    return rejecting(() => section(this.#locker, name, work, options));
+  }
+
+  /**
+   * Runs `work` as a section, unless a run that has succeeded was granted the lock less than
+   * `period` milliseconds ago. Returns whether this call has done the work.
+   *
+   * A call waits for a run that is under way, and skips if that succeeds. If it fails or its
+   * process dies, one of the waiters runs. Choose a period shorter than that of the schedule.
+   */
+  once(
+    name: string,
+    period: number,
+    work: (section: Section) => unknown,
+    options?: OnceOptions,
+  ): Promise<boolean> {
+    return rejecting(() => once(this.#locker, name, period, work, options));
   }
 
   /** Runs `work` under a lock. Fails with `lost` if the lock was lost meanwhile. */
-  async withLock<T>(
+  withLock<T>(
     name: string,
     work: (lock: Lock) => Promise<T> | T,
-    options?: LockOptions,
+    options?: WithLockOptions,
   ): Promise<T> {
-    const lock = await this.#lockFor('withLock', name, work, options);
-    let result: T;
-    try {
-      result = finished(await work(lock));
-    } catch (error) {
-      return releaseAndThrow(lock, error);
-    }
-    // The work was done under the lock, so a failed release must not make it look undone.
-    const failure = await lock.release().catch((error: unknown) => error);
-    if (hasCode(failure, 'lost')) throw lock.lostError('executed');
-    return result;
-  }
-
-  #lockFor(call: string, name: string, work: unknown, options?: LockOptions): Promise<Lock> {
-    if (typeof work !== 'function') throw new TypeError(`call ${call}(name, function, options)`);
-    const names = call === 'section' ? `${LOCK_OPTIONS} reads` : LOCK_OPTIONS;
-    if (options !== undefined) checkOptions(call, options, names);
-    return Lock.acquire(this.#locker, name, options ?? {});
+    return rejecting(() => withLock(this.#locker, name, work, options));
   }
 
   /**
@@ -344,13 +346,12 @@ export class Warlock {
   }
 }
 
-async function releaseAndThrow(lock: Lock, error: unknown): Promise<never> {
-  await lock.release().catch(() => undefined);
-  throw error;
-}
-
-function finished<T>(result: T): T {
-  if (typeof result !== 'object') return result;
-  if (!/Generator]$/.test(Object.prototype.toString.call(result))) return result;
-  throw new TypeError('a generator would run after the release: take the lock inside of it');
+/** Rejects for a wrong argument. Unlike `async`, it keeps the promise that work may return. */
+function rejecting<T>(call: () => Promise<T>): Promise<T> {
+  try {
+    return call();
+  } catch (error) {
+    const refusal = error as Error;
+    return Promise.reject(refusal);
+  }
 }

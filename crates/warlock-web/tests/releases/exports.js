@@ -129,7 +129,14 @@ class Listing {
     }
     for (const [place, parameter] of node.parameters.entries()) {
       const label = `${name} ${parameter.dotDotDotToken ? 'arguments from' : 'argument'}`;
-      this.#addValue(`${label} ${place + 1}`, this.checker.getTypeAtLocation(parameter));
+      const type = this.checker.getTypeAtLocation(parameter);
+      this.#addValue(`${label} ${place + 1}`, type);
+      // An argument whose type only adds optional members to another still accepts that other.
+      for (const base of type.getNonNullableType().getBaseTypes() ?? []) {
+        if (!this.checker.isTypeAssignableTo(base, type)) continue;
+        const absent = parameter.questionToken ? ts.TypeFlags.Undefined : ts.TypeFlags.Never;
+        this.#addValue(`${label} ${place + 1}`, this.checker.getNullableType(base, absent));
+      }
     }
     this.#addValue(`${name} result`, signature.getReturnType());
     this.#addMentioned(node);
