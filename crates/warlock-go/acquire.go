@@ -11,20 +11,23 @@ import (
 //
 // If the wait ends without the lock, the error is a *BusyError, or ErrUnavailable if no node
 // answers. A cancelled context returns its own error. Leaving the queue may take a second more.
+// If the context ends with a hold of the same lock, the error is ErrNested; see Reentrant.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
-	a := acquisition{client: c, began: time.Now(), options: lockOptions{
-		names: []string{name}, label: c.cluster.dialer.clientName, wait: forever, maxHold: forever,
-	}}
-	for _, option := range options {
-		option(&a.options)
-	}
-	if err := a.options.check(); err != nil {
+	return c.acquire(ctx, c.lockOptions(name, options))
+}
+
+func (c *Client) acquire(ctx context.Context, options lockOptions) (*Lock, error) {
+	if err := options.check(); err != nil {
 		return nil, err
 	}
+	if entry, err := c.nest(ctx, options); entry != nil || err != nil {
+		return entry, err
+	}
+	a := acquisition{client: c, began: time.Now(), asked: now(), options: options}
 	if err := a.run(ctx); err != nil {
 		return nil, a.fail(ctx, err)
 	}
-	return a.lock, nil
+	return a.entry, nil
 }
 
 // TryLock is Lock with Wait(0).
@@ -37,11 +40,14 @@ type acquisition struct {
 	client   *Client
 	options  lockOptions
 	began    time.Time
-	lock     *Lock
+	asked    instant
+	lock     *hold
+	entry    *Lock
 	mayExist bool // Whether the cluster may have the request.
 }
 
-// run returns nil once the application has the grant, and ErrBusy if the wait has ended.
+// run returns nil once the application has the grant, ErrBusy if the wait has ended, and errDone
+// if its job is to be skipped.
 func (a *acquisition) run(ctx context.Context) error {
 	if a.options.wait != forever {
 		limit := longer(a.options.wait, a.client.answerTimeout)
@@ -57,6 +63,8 @@ func (a *acquisition) run(ctx context.Context) error {
 		isOver := ctx.Err() != nil || a.remaining(ctx) <= 0
 		isAnswered := err == nil && a.lock.session.Err() == nil
 		switch wasQueued = wasQueued || isAnswered; {
+		case a.lock.isSkipped():
+			return errDone
 		case a.client.isClosed():
 			return ErrClosed
 		case errors.Is(ctx.Err(), context.Canceled):
@@ -104,7 +112,8 @@ func (a *acquisition) request(ctx context.Context) error {
 	build := func() []command { return []command{a.command(ctx)} }
 	response, err := s.cluster.repeat(ctx, lock.route, build)
 	reply := response.reply()
-	a.mayExist = a.mayExist || response.wasUnknown || reply != nil && errorOf(reply) == nil
+	isDone := text(reply) == "DONE"
+	a.mayExist = a.mayExist || response.wasUnknown || reply != nil && errorOf(reply) == nil && !isDone
 	hasEnded := s.isEndedBy(reply)
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -113,6 +122,8 @@ func (a *acquisition) request(ctx context.Context) error {
 	}
 	if err != nil || hasEnded {
 		return err
+	} else if isDone {
+		lock.isDone = true
 	} else if list(reply) != nil {
 		lock.noteGrantLocked(integer(element(reply, 0)), integer(element(reply, 1)), element(reply, 2))
 	} else {
@@ -137,15 +148,14 @@ func (a *acquisition) register(ctx context.Context) error {
 		return err
 	}
 	settled := s.settledBelow()
-	signal, cancel := context.WithCancel(context.Background())
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.owners++
-	a.lock = &Lock{
+	a.lock = &hold{
 		session: s, options: a.options, owner: a.options.label + "#" + s.id + "." + decimal(s.owners),
-		ctx: signal, changed: make(chan struct{}, 1), cancels: []context.CancelFunc{cancel},
-		settled: settled,
+		began: a.asked, changed: make(chan struct{}, 1), settled: settled,
 	}
+	a.entry = a.lock.enterLocked()
 	s.requests[a.lock.owner] = a.lock
 	s.contenders[a.lock.name()]++
 	s.resumeTicksLocked()
@@ -169,6 +179,9 @@ func (a *acquisition) command(ctx context.Context) command {
 	if o.maxHold != forever {
 		result = append(result, "HOLD", milliseconds(o.maxHold))
 	}
+	if o.period != 0 {
+		result = append(result, "ONCE", milliseconds(o.period))
+	}
 	if len(o.reads) > 0 && a.lock.session.serials.areKnownFrom(a.lock.settled) {
 		for _, key := range o.reads {
 			result = append(result, "READ", key)
@@ -181,23 +194,25 @@ func (a *acquisition) command(ctx context.Context) command {
 }
 
 // await returns true once the application has the grant. The result is false if the wait is over,
-// or the request must be repeated.
+// the job is done, or the request must be repeated.
 func (a *acquisition) await(ctx context.Context) bool {
 	for lock, s := a.lock, a.lock.session; ; {
 		s.mutex.Lock()
-		lasts, mustRepeat := s.lastsLocked(), lock.mustRepeat
+		isWanted, mustRepeat := s.lastsLocked() && !lock.isDone, lock.mustRepeat
 		// A grant that is overdue already is reported as lost, and not asked for again.
 		isOverdue := lock.granted != 0 && lock.granted <= lock.ended && lock.endCause == overdue
-		isGranted := lasts && (lock.granted > lock.ended || isOverdue)
+		isGranted := isWanted && (lock.granted > lock.ended || isOverdue)
 		if isGranted {
 			lock.token, lock.taken = lock.granted, now()
+			lock.wasExamined = false
+			lock.reportGrantLocked()
 			lock.checkHoldLocked()
 		}
 		if isGranted && isOverdue {
 			lock.noteEndLocked(lock.token, overdue)
 		}
 		s.mutex.Unlock()
-		if isGranted || !lasts || mustRepeat {
+		if isGranted || !isWanted || mustRepeat {
 			return isGranted
 		}
 		if remaining := a.remaining(ctx); remaining <= 0 || !pause(ctx, remaining, lock.changed) {
@@ -221,6 +236,8 @@ func (a *acquisition) fail(ctx context.Context, err error) error {
 		a.lock.retire()
 	}
 	switch {
+	case err == ErrBusy && a.lock.isSkipped():
+		return errDone
 	case err == ErrBusy && isWithdrawn:
 		return c.describeBusy(cleanup, a.options.names, contextError(ctx))
 	case c.isClosed():
@@ -234,20 +251,23 @@ func (a *acquisition) fail(ctx context.Context, err error) error {
 
 // withdraw cancels the request until it has an answer, and releases any grant. The channel closes
 // once the cluster has answered.
-func (l *Lock) withdraw(done chan<- struct{}) {
-	s := l.session
+func (h *hold) withdraw(done chan<- struct{}) {
+	s := h.session
 	s.mutex.Lock()
-	l.isAbandoned = true
+	h.isAbandoned = true
 	s.mutex.Unlock()
-	reply, err := s.insist(s.ctx, l.route, command{"LOCK.CANCEL", l.name(), l.owner})
+	reply, err := s.insist(s.ctx, h.route, command{"LOCK.CANCEL", h.name(), h.owner})
 	if token := integer(reply); token != 0 {
-		s.giveBack(command{"LOCK.RELEASE", l.name(), decimal(token), "SESSION", s.id})
+		s.giveBack(command{"LOCK.RELEASE", h.name(), decimal(token), "SESSION", s.id})
+	} else if err == nil && h.options.period != 0 && !h.isSkipped() {
+		// Only the stream tells whether the request has left the queue because its job is done.
+		s.awaitRenewal(s.ctx, s.requestRenewal(), s.client.answerTimeout/2)
 	}
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	// When the cluster takes a right away, it ends the waits but not the grants.
-	s.hasOrphan = s.hasOrphan || err != nil && (l.isDoubtful || l.granted > l.ended)
-	if l.retireLocked(); err == nil || errorOf(reply) != nil {
+	s.hasOrphan = s.hasOrphan || err != nil && (h.isDoubtful || h.granted > h.ended)
+	if h.retireLocked(); err == nil || errorOf(reply) != nil {
 		close(done)
 	}
 }

@@ -2,12 +2,13 @@
 // failovers, and reports their loss.
 //
 // Create one Client for a program. All methods are safe for concurrent use, and goroutines exclude
-// each other like processes. Locks are not reentrant.
+// each other like processes. A lock is reentrant only on request.
 package warlock
 
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -20,6 +21,8 @@ type Client struct {
 	ttl, idleMax time.Duration
 	// answerTimeout is the least time that a lock request has for an answer, also to its cancellation.
 	answerTimeout time.Duration
+	ownWaitMax    time.Duration // A longer wait for a lock of this same client is logged.
+	reporter      reporter
 	cluster       *cluster
 	sessions      sync.WaitGroup // The goroutines of all sessions.
 	closing       chan struct{}
@@ -39,6 +42,7 @@ type settings struct {
 	credentials  *string
 	login        login
 	discovers    bool
+	hook         func(Event)
 }
 
 // Option is a setting of Connect.
@@ -99,6 +103,7 @@ func Connect(ctx context.Context, addresses []string, options ...Option) (*Clien
 	c := &Client{
 		ttl: s.ttl, idleMax: time.Minute, answerTimeout: time.Second, cluster: cluster,
 		closing: make(chan struct{}), opening: make(chan struct{}, 1),
+		ownWaitMax: 5 * time.Second, reporter: reporter{hook: s.hook},
 	}
 	notify(c.opening)
 	cluster.onSilence = func() {
@@ -114,13 +119,14 @@ func Connect(ctx context.Context, addresses []string, options ...Option) (*Clien
 }
 
 // Close ends all locks, waits and session keys, and then the client's goroutines. If no node
-// answers, it returns nil all the same, and the locks end with the TTL.
+// answers, it returns nil all the same, and the locks end with the TTL. A hook gets a second for
+// its remaining events.
 func (c *Client) Close() error {
 	c.closeOnce.Do(func() {
 		c.mutex.Lock()
 		close(c.closing)
 		if c.current != nil {
-			c.current.end(loss{reason: "the client was closed"})
+			c.current.end(shutdown, loss{reason: "the client was closed"})
 		}
 		c.mutex.Unlock()
 		// The limit is long enough to leave a node that hangs, and short enough to exit in an outage.
@@ -128,8 +134,43 @@ func (c *Client) Close() error {
 		c.sessions.Wait()
 		limit.Stop()
 		c.cluster.close()
+		c.reporter.flush(c.answerTimeout)
 	})
 	return nil
+}
+
+// Do executes a data command or a script without a lock. A read is repeated until a node answers,
+// and a write is executed exactly once. An argument is a string, a []byte or a number.
+//
+// A blocking command, such as BLPOP, does not wait: it returns as if its timeout had passed.
+func (c *Client) Do(ctx context.Context, name string, arguments ...any) (Reply, error) {
+	command, err := commandOf(name, arguments)
+	if err != nil {
+		return Reply{}, err
+	}
+	reply, err := c.do(ctx, command)
+	if errors.Is(err, ErrLost) {
+		reply, err = c.do(ctx, command) // The session had ended, and the command was not executed.
+	}
+	if err == nil {
+		err = errorOf(reply)
+	}
+	if err != nil {
+		return Reply{}, err
+	}
+	return Reply{reply}, nil
+}
+
+func (c *Client) do(ctx context.Context, command command) (any, error) {
+	s, err := c.session(ctx, false)
+	if err != nil {
+		return nil, err
+	} else if !c.isRead(command) || command.isBlockingRead() {
+		return s.execute(ctx, command) // No command waits inside a call.
+	} else if err := s.settle(ctx); err != nil {
+		return nil, err
+	}
+	return c.cluster.query(ctx, command...)
 }
 
 // Session returns the session that carries the client's locks, and keeps it open until the client

@@ -23,13 +23,13 @@ const (
 var background = context.Background()
 
 // start returns a client whose locks outlast any stall, and a name that only this test uses.
-func start(t *testing.T) (*Client, string) {
+func start(t *testing.T, options ...Option) (*Client, string) {
 	address := os.Getenv("WARLOCK_ADDRESS")
 	if address == "" {
 		t.Skip("WARLOCK_ADDRESS is not set")
 	}
 	client := must(Connect(background, []string{address},
-		WithTTL(3*testTimeout), WithTimeout(testTimeout)))
+		append(options, WithTTL(3*testTimeout), WithTimeout(testTimeout))...))
 	t.Cleanup(func() { client.Close() })
 	// A stall neither repeats a command nor cuts the clean-up of a wait short.
 	client.cluster.silence, client.answerTimeout = testTimeout, testTimeout
@@ -311,6 +311,71 @@ func TestAValueOfTheGrantServesOneReadUnlessItMayHaveChanged(t *testing.T) {
 	<-forced.Context().Done()
 	expect(t, second(forced.Do(background, "GET", name)), ErrLost)
 	expect(t, second(client.Lock(background, name, Reads(make([]string, 17)...))), ErrInvalid)
+}
+
+func TestAPlainCommandNeedsNoLockAndNeverBlocks(t *testing.T) {
+	client, name := start(t)
+	equal(t, must(client.Do(background, "RPUSH", name, "a", 2)).String(), "2")
+	equal(t, must(client.Do(background, "LRANGE", name, 0, -1)).String(), "[a 2]")
+	equal(t, must(client.Do(background, "BLPOP", name, 0)).List()[1].String(), "a")
+	equal(t, must(client.Do(background, "BLPOP", name+"none", 0)).IsNil(), true)
+	reply := must(client.Do(background, "xread", "block", 0, "STREAMS", name+"none", "$"))
+	equal(t, reply.IsNil(), true)
+	for _, wrong := range []string{"GET", "INCR", "SUBSCRIBE"} {
+		equal(t, errors.As(second(client.Do(background, wrong, name)), new(ServerError)), true)
+	}
+	query(client, "SESSION.CLOSE", client.currentSession().id)
+	equal(t, must(client.Do(background, "RPUSH", name, "b")).String(), "2")
+	client.Close()
+	expect(t, second(client.Do(background, "LLEN", name)), ErrClosed)
+}
+
+func TestAJobSucceedsOnlyByItsCommit(t *testing.T) {
+	client, name := start(t)
+	nothing := func(context.Context, *Section) error { return nil }
+	for _, option := range []LockOption{Shared(), Permits(1), Also("other"), Reentrant()} {
+		expect(t, second(client.Once(background, name, time.Hour, nothing, option)), ErrInvalid)
+	}
+	expect(t, second(client.Once(background, name, time.Microsecond, nothing)), ErrInvalid)
+	ctx, cancel := context.WithCancel(background)
+	expect(t, second(client.Once(ctx, name, time.Hour, func(context.Context, *Section) error {
+		cancel()
+		return nil
+	})), context.Canceled)
+
+	waiter := make(chan bool)
+	equal(t, must(client.Once(background, name, time.Hour, func(context.Context, *Section) error {
+		limit := Wait(50 * time.Millisecond)
+		expect(t, second(client.Once(background, name, time.Hour, nothing, limit)), ErrBusy)
+		go func() { waiter <- must(client.Once(background, name, time.Hour, nothing)) }()
+		eventually(t, func() bool { return waiters(client, name) == 1 })
+		return nil
+	})), true)
+	equal(t, <-waiter, false)
+	equal(t, must(client.Once(background, name, time.Hour, nothing, Wait(0))), false)
+}
+
+func TestAHookThatBlocksOrPanicsHarmsNoLock(t *testing.T) {
+	events := make(chan Event)
+	client, name := start(t, WithHook(func(event Event) {
+		events <- event
+		panic("a test")
+	}))
+	expect(t, client.WithLock(background, name, func(ctx context.Context, _ *Lock) error {
+		expect(t, must(client.Lock(ctx, name, Reentrant())).Release(), nil)
+		return os.ErrExist
+	}), os.ErrExist)
+	expect(t, client.WithSection(background, name, func(_ context.Context, s *Section) error {
+		expect(t, s.Write("INCR", name), nil)
+		query(client, "LOCK.FORCE", name, "a test")
+		return nil
+	}), ErrLost)
+	expect(t, must(client.Lock(background, name)).Release(), nil)
+	for _, kind := range []EventKind{Granted, Released, Granted, Lost, Granted, Released} {
+		event := <-events
+		equal(t, string(event.Kind)+event.Name, string(kind)+name)
+		equal(t, event.Cause != nil && strings.Contains(event.Cause.Error(), "a test"), kind == Lost)
+	}
 }
 
 func TestRepliesKeepTheFormOfRESP2(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"math/big"
 	"reflect"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -47,6 +48,18 @@ func encode(argument any) (string, bool) {
 	default:
 		return strconv.FormatFloat(value.Float(), 'f', -1, value.Type().Bits()), true
 	}
+}
+
+// isBlockingRead recognizes XREAD with BLOCK, which is the only read that can wait.
+func (c command) isBlockingRead() bool {
+	if strings.EqualFold(c[0], "XREAD") {
+		for _, argument := range c {
+			if strings.EqualFold(argument, "BLOCK") {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // inside returns the command as the last arguments of another one.

@@ -13,6 +13,9 @@ import (
 var (
 	// ErrBusy means that the wait for a lock has ended without it. See BusyError.
 	ErrBusy = errors.New("warlock: the lock is busy")
+	// ErrNested means that the context of a request comes from a hold of the same lock, so the wait
+	// could never succeed. If the wait has a limit, the error also matches ErrBusy.
+	ErrNested = errors.New("warlock: the caller would wait for its own lock")
 	// ErrLost means that a lock or a session has ended. Stop the work that it protects.
 	ErrLost = errors.New("warlock: lost")
 	// ErrUnavailable means that no node has served in time. The command was not executed.

@@ -17,12 +17,24 @@ type lockOptions struct {
 	names, reads  []string
 	label         string
 	isShared      bool
+	isReentrant   bool
 	permits       *int
 	wait, maxHold time.Duration
+	period        time.Duration // Above 0 for a job.
 }
 
 // LockOption is a setting of one acquisition.
 type LockOption func(*lockOptions)
+
+func (c *Client) lockOptions(name string, options []LockOption) lockOptions {
+	o := lockOptions{
+		names: []string{name}, label: c.cluster.dialer.clientName, wait: forever, maxHold: forever,
+	}
+	for _, option := range options {
+		option(&o)
+	}
+	return o
+}
 
 // Shared takes a read lock, which excludes only other kinds of holders.
 func Shared() LockOption { return func(o *lockOptions) { o.isShared = true } }

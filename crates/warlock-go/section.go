@@ -2,6 +2,7 @@ package warlock
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 )
@@ -31,12 +32,23 @@ func (c *Client) WithSection(
 	ctx context.Context, name string, work func(context.Context, *Section) error,
 	options ...LockOption,
 ) error {
-	lock, err := c.Lock(ctx, name, options...)
+	lock, err := c.acquireForSection(ctx, c.lockOptions(name, options))
 	if err != nil {
 		return err
 	}
-	s := &Section{lock: lock}
-	if err := lock.run(ctx, func(ctx context.Context, _ *Lock) error {
+	return lock.runSection(ctx, work)
+}
+
+func (c *Client) acquireForSection(ctx context.Context, options lockOptions) (*Lock, error) {
+	if options.isReentrant {
+		return nil, invalid("a section cannot be Reentrant, because its commit frees the lock")
+	}
+	return c.acquire(ctx, options)
+}
+
+func (l *Lock) runSection(ctx context.Context, work func(context.Context, *Section) error) error {
+	s := &Section{lock: l}
+	if err := l.run(ctx, func(ctx context.Context, _ *Lock) error {
 		if err := work(ctx, s); err != nil {
 			return err
 		}
@@ -132,13 +144,20 @@ func (s *Section) overlapsWrites(ctx context.Context, read command) (bool, error
 	return s.writesAllKeys || response.replies[0] == nil, nil
 }
 
-func (s *Section) commit(ctx context.Context) error {
+func (s *Section) commit(ctx context.Context) (err error) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	lock, session := s.lock, s.lock.session
-	if len(s.writes) == 0 {
+	if len(s.writes) == 0 && lock.options.period == 0 {
 		return lock.Release()
 	}
+	defer func() {
+		if errors.Is(err, ErrLost) {
+			lock.reportEnd(err)
+		} else {
+			lock.reportEnd(nil)
+		}
+	}()
 	if _, why := lock.beginRelease(loss{}); why.reason != "" {
 		lock.free(session.client.answerTimeout)
 		return lock.lost(why)

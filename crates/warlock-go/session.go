@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,12 @@ type loss struct {
 	cause  error // A refused login or a missing right, if that is the reason.
 }
 
+// The reason of SESSION.CLOSE begins with one of these, which the history of its locks shows.
+const (
+	outage, shutdown, denied = "outage: ", "shutdown: ", "denied: "
+	reasonBytesMax           = 1024
+)
+
 var sessionOver = loss{reason: "the session has expired or was closed"}
 
 // Session keeps all locks and session keys of a client alive with one renewal.
@@ -23,7 +30,7 @@ type Session struct {
 	cluster  *cluster
 	id       string
 	ctx      context.Context
-	cancel   context.CancelFunc
+	cancel   func(cause error)
 	renew    chan struct{} // Wakes the goroutine of the stream.
 	closed   chan struct{} // Closes when the cluster has ended the session, or cannot be told to.
 	serials  serials
@@ -42,8 +49,9 @@ type Session struct {
 	refusal       error // Why the last renewal was refused, if it was.
 	used, checked instant
 	loss          loss
+	closeReason   string
 	owners        int64
-	requests      map[string]*Lock  // Holders and waiters, by owner.
+	requests      map[string]*hold  // Holders and waiters, by owner.
 	contenders    map[string]int    // The number of these, by the first name of their lock.
 	stream        *connection       // The stream's connection, unless its renewals need extra time.
 	doubtful      map[string]string // The names of requests that may arrive late, by owner.
@@ -59,11 +67,11 @@ func newSession(client *Client, id int64, sent instant, previous *Session) *Sess
 	s := &Session{
 		client: client, cluster: client.cluster, id: decimal(id), renew: make(chan struct{}, 1),
 		closed: make(chan struct{}), renewed: sent, used: now(), checked: now(),
-		requests: map[string]*Lock{}, doubtful: map[string]string{}, contenders: map[string]int{},
+		requests: map[string]*hold{}, doubtful: map[string]string{}, contenders: map[string]int{},
 		timer:   time.NewTimer(forever),
 		serials: serials{next: 1, lowest: 1, confirmed: 1, finished: map[int64]bool{}},
 	}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = withCancelCause(context.Background())
 	for s.turns = make(chan struct{}, callsMax); len(s.turns) < callsMax; {
 		notify(s.turns)
 	}
@@ -89,7 +97,8 @@ func (s *Session) Set(ctx context.Context, key, value string) error {
 	return errorOf(reply)
 }
 
-// Context ends when the session is lost, or the client is closed.
+// Context ends when the session is lost, or the client is closed. From Go 1.20 on, context.Cause
+// returns the same as Err.
 func (s *Session) Context() context.Context { return s.ctx }
 
 // Err returns nil while the session lasts, and then an error that matches ErrLost and tells why.
@@ -110,15 +119,15 @@ func (s *Session) grace() time.Duration { return s.client.ttl / 10 }
 func (s *Session) lastsLocked() bool {
 	moment := now()
 	if s.loss.reason == "" && moment-s.renewed >= s.client.ttl-s.grace() {
-		var why string
+		kind, why := outage, ""
 		if gap := moment - s.checked; s.refusal != nil {
-			why = detail(s.refusal)
+			kind, why = denied, detail(s.refusal)
 		} else if gap > s.client.ttl/3 {
 			why = fmt.Sprintf("this process has not run for %v", gap.Round(time.Millisecond))
 		} else {
 			why = s.cluster.dialer.describe()
 		}
-		s.endLocked(loss{"the session could not be renewed in time: " + why, s.refusal})
+		s.endLocked(kind, loss{"the session could not be renewed in time: " + why, s.refusal})
 	}
 	s.checked = moment
 	return s.loss.reason == ""
@@ -142,16 +151,18 @@ func (s *Session) resumeTicksLocked() {
 
 func (s *Session) checkInterval() time.Duration { return shorter(tick, s.grace()/4) }
 
-func (s *Session) end(why loss) {
+func (s *Session) end(kind string, why loss) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	s.endLocked(why)
+	s.endLocked(kind, why)
 }
 
-func (s *Session) endLocked(why loss) {
+func (s *Session) endLocked(kind string, why loss) {
 	if s.loss.reason == "" {
-		s.loss = why
-		s.cancel()
+		if s.loss, s.closeReason = why, kind+why.reason; len(s.closeReason) > reasonBytesMax {
+			s.closeReason = strings.ToValidUTF8(s.closeReason[:reasonBytesMax], "")
+		}
+		s.cancel(fail(ErrLost, why.cause, "%s", why.reason))
 		s.renewals.send()
 		for _, lock := range s.requests {
 			s.hadHolders = s.hadHolders || lock.token != 0
@@ -163,7 +174,7 @@ func (s *Session) endLocked(why loss) {
 func (s *Session) isEndedBy(reply any) bool {
 	hasEnded := hasCode(reply, "NOSESSION")
 	if hasEnded {
-		s.end(sessionOver)
+		s.end(outage, sessionOver)
 	}
 	return hasEnded
 }
@@ -183,7 +194,7 @@ func (s *Session) supervise() {
 		pause(context.Background(), s.grace(), s.client.closing) // The holders have time to stop.
 	}
 	// After any other failure, the session ends with its TTL.
-	_, _ = s.insist(s.cluster.ctx, nil, command{"SESSION.CLOSE", s.id})
+	_, _ = s.insist(s.cluster.ctx, nil, command{"SESSION.CLOSE", s.id, "REASON", s.closeReason})
 }
 
 // checkClock also sets the timer. While nothing relies on the session, it rests until a renewal.
@@ -193,10 +204,12 @@ func (s *Session) checkClock() (lasts bool) {
 	for _, lock := range s.requests {
 		lock.checkHoldLocked()
 	}
+	s.warnOfOwnLocksLocked()
 	if len(s.requests) == 0 && s.hasOrphan {
-		s.endLocked(loss{reason: "the session was closed to free a lock that its user may not release"})
+		why := "the session was closed to free a lock that its user may not release"
+		s.endLocked(denied, loss{reason: why})
 	} else if len(s.requests) == 0 && !s.isKept && now()-s.used > s.client.idleMax {
-		s.endLocked(loss{reason: "the session held nothing"})
+		s.endLocked(shutdown, loss{reason: "the session held nothing"})
 	} else if s.untilRenewalLocked() <= 0 {
 		notify(s.renew)
 	}

@@ -48,7 +48,7 @@ func (s *Session) noteRefusal(err error) (isRefusal bool) {
 		s.refusal = err
 	}
 	if s.refusal != nil && isReply && s.logTime == 0 {
-		s.endLocked(loss{"the session cannot be watched or renewed: " + detail(err), err})
+		s.endLocked(denied, loss{"the session cannot be watched or renewed: " + detail(err), err})
 	}
 	return s.refusal != nil
 }
@@ -148,7 +148,7 @@ func (s *Session) isInDoubt() bool {
 
 // noteDoubtLocked remembers a request with an unanswered attempt, which may arrive after the
 // request has ended. From now on the stream also reports grants without a wait, to have them freed.
-func (s *Session) noteDoubtLocked(lock *Lock) {
+func (s *Session) noteDoubtLocked(lock *hold) {
 	if lock.isDoubtful {
 		return
 	}
@@ -195,13 +195,14 @@ func (s *Session) handlePush(message push) {
 	defer s.mutex.Unlock()
 	switch lock := s.requests[owner]; {
 	case event == "over":
-		s.endLocked(lossOf(cause, by, reason))
+		s.endLocked(outage, lossOf(cause, by, reason))
 	case event == "granted":
 		s.handleGrantLocked(owner, token, integer(message[5]), element([]any(message), 9))
 	case event == "ended" && lock != nil:
 		lock.noteEndLocked(token, lossOf(cause, by, reason))
 		lock.noteAbsenceLocked()
 	case event == "withdrawn" && lock != nil:
+		lock.isDone = lock.isDone || cause == "done"
 		lock.noteAbsenceLocked()
 	}
 }

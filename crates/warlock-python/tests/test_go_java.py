@@ -58,7 +58,8 @@ def go_program(main: str, fragments: list[str]) -> str:
         f"err = func() error {{\n{it}}}()\n}}\nif err != nil {{ log.Fatal(err) }}\n"
         for it in fragments
     )
-    return main.replace('"fmt"', '"errors"\n"fmt"').removesuffix("}\n") + calls + "}\n"
+    imports = '"errors"\n"expvar"\n"fmt"'
+    return main.replace('"fmt"', imports).removesuffix("}\n") + calls + "}\n"
 
 
 def java_program(main: str, fragments: list[str]) -> str:
@@ -79,7 +80,8 @@ def test_the_guide_works_in_an_empty_folder(cluster: Cluster, tmp_path: Path, cl
         file, program, old = "Report.java", java_program(main, fragments), '"127.0.0.1:7001")'
         new = f'"{cluster.address}").ttl(Duration.ofHours(1)).timeout(Duration.ofMinutes(1))'
     (tmp_path / file).write_text(program.replace(old, new))
-    cluster.call("DEL", "report:state", "report:runs")
+    cluster.call("DEL", "report:state", "report:runs", "report:queue")
+    cluster.call("LOCK.FORCE", "nightly", "the other guide has run it", "MARK")
     output = run(
         *("sh", "-ec", "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL))),
         folder=tmp_path,
@@ -90,6 +92,7 @@ def test_the_guide_works_in_an_empty_folder(cluster: Cluster, tmp_path: Path, cl
         JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1",
     )
     assert re.search(r"(?s)^working with \d+\n.*checking page 2\n10.0.0.7:8080 leads\n$", output)
+    assert "has run: true\nnext task: nightly\n" in output
     assert cluster.call("MGET", "report:state", "report:runs") == ["done", "1"]
     eventually(lambda: cluster.call("GET", "workers:web3") is None)
 

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"warlock.example/warlock"
@@ -30,6 +31,16 @@ type actor struct {
 	options []warlock.LockOption
 	lock    *warlock.Lock
 	waiter  chan func() (*warlock.Lock, error)
+
+	mutex  sync.Mutex
+	events []string
+}
+
+func (a *actor) record(event warlock.Event) {
+	a.mutex.Lock()
+	defer a.mutex.Unlock()
+	a.events = append(a.events, fmt.Sprintf("%s %d %d %d",
+		event.Kind, event.Token, event.Waited.Milliseconds(), event.Held.Milliseconds()))
 }
 
 func seconds(count float64) time.Duration { return time.Duration(count * float64(time.Second)) }
@@ -37,7 +48,7 @@ func seconds(count float64) time.Duration { return time.Duration(count * float64
 func (a *actor) connect(ctx context.Context, credentials string) (*warlock.Client, error) {
 	options := []warlock.Option{
 		warlock.WithCredentials(credentials), warlock.WithTTL(seconds(a.TTL)),
-		warlock.WithTimeout(seconds(a.Timeout)),
+		warlock.WithTimeout(seconds(a.Timeout)), warlock.WithHook(a.record),
 	}
 	if a.Discover != nil {
 		options = append(options, warlock.WithDiscovery(*a.Discover))
@@ -74,6 +85,12 @@ func (a *actor) act(ctx context.Context, line string) (_ any, err error) {
 		return a.burst(ctx, argument)
 	case "section":
 		return "ok", a.section(ctx, argument)
+	case "once":
+		return a.once(ctx, argument)
+	case "events":
+		a.mutex.Lock()
+		defer a.mutex.Unlock()
+		return strings.Join(a.events, ";"), nil
 	case "login":
 		return "ok", a.login(ctx, argument)
 	case "count":
@@ -120,6 +137,36 @@ func (a *actor) add(ctx context.Context) (count int64, err error) {
 		return it.Write("INCR", a.Name)
 	}, a.options...)
 	return count + 1, err
+}
+
+func (a *actor) once(ctx context.Context, argument string) (string, error) {
+	number, path, _ := strings.Cut(argument, " ")
+	period, err := strconv.ParseFloat(number, 64)
+	if err != nil {
+		return "", err
+	}
+	work := func(_ context.Context, it *warlock.Section) error {
+		for ; ; time.Sleep(20 * time.Millisecond) {
+			switch word, _ := os.ReadFile(path); string(word) {
+			case "succeed":
+				return nil
+			case "count":
+				return it.Write("INCR", a.Name)
+			case "fail":
+				return os.ErrInvalid
+			case "miswrite":
+				it.Write("INCR", a.Name) // A refusal would fail the section.
+				return it.Write("INCR", a.Name, "surplus")
+			}
+		}
+	}
+	hasRun, err := a.client.Once(ctx, a.Name, seconds(period), work, a.options...)
+	if err == os.ErrInvalid {
+		return "failed", nil
+	} else if hasRun {
+		return "ran", err
+	}
+	return "skipped", err
 }
 
 func (a *actor) burst(ctx context.Context, argument string) (successes int, err error) {

@@ -4,15 +4,19 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
+import java.util.Queue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.FutureTask;
@@ -27,6 +31,7 @@ final class Actor {
 
     /** A setting that is null is absent. */
     private final Map<String, String> settings;
+    private final Queue<String> events = new ConcurrentLinkedQueue<>();
     private final Warlock client;
     private final String name;
     private LockRequest request;
@@ -106,6 +111,18 @@ final class Actor {
                 });
             }
             case "section" -> request.section(FOREVER, section -> runSteps(section, argument));
+            case "once" -> {
+                String[] parts = argument.split(" ", 2);
+                try {
+                    return request.once(seconds(parts[0]), it -> runJob(it, Path.of(parts[1])))
+                            ? "ran" : "skipped";
+                } catch (IOException expected) {
+                    return "failed";
+                }
+            }
+            case "events" -> {
+                return String.join(";", events);
+            }
             case "misuse" -> lock.execute("LOCK.CHECK", name, 1);
             case "release" -> lock.close();
             case "login" -> {
@@ -139,12 +156,34 @@ final class Actor {
 
     private Warlock connect(String credentials) throws InterruptedException {
         Warlock.Builder builder = Warlock.builder(settings.get("addresses").split(","))
-                .credentials(Path.of(credentials))
+                .credentials(Path.of(credentials)).onEvent(this::record)
                 .ttl(seconds(settings.get("ttl"))).timeout(seconds(settings.get("timeout")));
         if (settings.containsKey("discover")) {
             builder.discover(Boolean.parseBoolean(settings.get("discover")));
         }
         return builder.connect();
+    }
+
+    private void record(LockEvent event) {
+        events.add(String.join(" ", event.kind().name().toLowerCase(Locale.ROOT),
+                Long.toString(event.token()), Long.toString(event.waited().toMillis()),
+                Long.toString(event.held().toMillis())));
+    }
+
+    private Void runJob(Section section, Path verdict) throws IOException, InterruptedException {
+        while (Files.size(verdict) == 0) {
+            Thread.sleep(20);
+        }
+        String word = Files.readString(verdict);
+        if (word.equals("fail")) {
+            throw new IOException();
+        } else if (!word.equals("succeed")) {
+            section.write("INCR", name);
+        }
+        if (word.equals("miswrite")) {
+            section.write("INCR", name, "surplus");
+        }
+        return null;
     }
 
     private Lock hold(Lock granted) {

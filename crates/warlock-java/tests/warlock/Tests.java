@@ -21,8 +21,13 @@ import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.LockSupport;
+import java.util.logging.Logger;
 
 /**
  * Tests against the cluster at WARLOCK_ADDRESS. `scripts/python.sh --test` starts one, and also
@@ -52,6 +57,12 @@ final class Tests {
                 Tests::theStageTellsALossFromARelease,
                 Tests::aSectionTellsWhatItHasWritten,
                 Tests::aValueOfTheGrantServesOneReadUnlessItMayHaveChanged,
+                Tests::aNestedCallFailsIfOnlyItsThreadCanRelease,
+                Tests::reentrantEntriesShareAGrantThatEndsWithTheLast,
+                Tests::theLockOfTheJdkBelongsToItsThread,
+                Tests::aPlainCommandNeedsNoLockAndNeverBlocks,
+                Tests::aJobSucceedsOnlyByItsCommit,
+                Tests::aHookThatBlocksOrThrowsHarmsNoLock,
                 Tests::repliesKeepTheirFormsOfResp2,
                 Tests::numbersArePlainDigits,
                 Tests::interruptsMixUpNoRepliesOnTheSharedConnection,
@@ -279,6 +290,159 @@ final class Tests {
         forced.lost().toCompletableFuture().get();
         fails(LockLostException.class, () -> forced.execute("GET", name));
         fails(IllegalArgumentException.class, () -> request.reads("a ".repeat(16).split(" ")));
+    }
+
+    private void aNestedCallFailsIfOnlyItsThreadCanRelease() throws Exception {
+        LockRequest request = client.lock(name);
+        request.section(TIMEOUT, section -> {
+            var error = fails(IllegalStateException.class, client.lock("free").also(name)::await);
+            equal(error.getMessage().contains("its own lock \"" + name), true);
+            var busy = fails(LockBusyException.class, () -> request.await(Duration.ofDays(1)));
+            equal(busy.getMessage(), error.getMessage());
+            equal(answered(request::tryAcquire), Optional.empty());
+            return fails(IllegalStateException.class, request.shared().reentrant()::await);
+        });
+        for (LockRequest several : List.of(request.shared(), request.permits(2))) {
+            several.call(TIMEOUT, outer -> several.call(TIMEOUT, Lock::token));
+        }
+        // The wait for a lock that another thread closes is logged, and goes on.
+        List<String> log = new CopyOnWriteArrayList<>();
+        Logger logger = Logger.getLogger("warlock");
+        logger.setFilter(entry -> log.add(entry.getMessage()));
+        Lock handed = request.await();
+        Threads.startDaemon("test", new FutureTask<>(() -> {
+            eventually(() -> log.toString().contains("waits for its own lock \"" + name));
+            handed.close();
+            return null;
+        }));
+        request.await(TIMEOUT).close();
+        logger.setFilter(null);
+    }
+
+    private void reentrantEntriesShareAGrantThatEndsWithTheLast() throws Exception {
+        LockRequest request = client.lock(name).reentrant();
+        Lock outer = request.await();
+        fails(IOException.class, () -> request.call(TIMEOUT, lock -> {
+            equal(lock.token(), outer.token());
+            throw new IOException();
+        }));
+        fails(IllegalArgumentException.class, request.maxHold(TIMEOUT)::await);
+        fails(IllegalArgumentException.class, () -> request.section(TIMEOUT, section -> null));
+        Lock inner = request.await();
+        outer.close();
+        outer.close();
+        fails(LockLostException.class, () -> outer.execute("INCR", name));
+        inner.execute("INCR", name);
+        inner.close();
+
+        Lock escaped = client.lock(name).section(TIMEOUT, section -> {
+            section.write("INCR", name);
+            return request.await();
+        });
+        fails(LockLostException.class, Executors.callable(escaped::close));
+
+        List<Lock> entries = List.of(request.await(), request.await());
+        send("LOCK.FORCE", name, "a test");
+        entries.get(0).lost().toCompletableFuture().get();
+        fails(LockLostException.class, request::await);
+        entries.forEach(it -> fails(LockLostException.class, Executors.callable(it::close)));
+        request.await(TIMEOUT).close();
+        equal(client.holders.ofThisThread(name), List.of());
+    }
+
+    private void theLockOfTheJdkBelongsToItsThread() throws Exception {
+        java.util.concurrent.locks.Lock lock = client.lock(name).asLock();
+        Thread.currentThread().interrupt();
+        lock.lock();
+        fails(InterruptedException.class, () -> lock.tryLock(1, TimeUnit.DAYS));
+        equal(lock.tryLock(), true);
+        fails(IllegalStateException.class, client.lock(name)::await);
+        var other = new FutureTask<>(() -> {
+            fails(IllegalMonitorStateException.class, Executors.callable(lock::unlock));
+            equal(answered(lock::tryLock), false);
+            lock.lock();
+            lock.unlock();
+            return Thread.interrupted();
+        });
+        lock.unlock();
+        Thread thread = Threads.startDaemon("test", other);
+        eventually(() -> waiters() == 1);
+        thread.interrupt();
+        lock.unlock();
+        equal(other.get(), true);
+        lock.lockInterruptibly();
+        send("LOCK.FORCE", name, "a test");
+        fails(LockLostException.class, Executors.callable(lock::unlock));
+        fails(IllegalMonitorStateException.class, Executors.callable(lock::unlock));
+    }
+
+    private void aPlainCommandNeedsNoLockAndNeverBlocks() throws Exception {
+        equal(client.execute("RPUSH", name, "a", 2).toLong(), 2L);
+        equal(client.execute("LRANGE", name, 0, -1).toString(), "[a, 2]");
+        equal(client.execute("BLPOP", name, 0).list().get(1).text(), "a");
+        equal(client.execute("BLPOP", name + "none", 0).isNil(), true);
+        equal(client.execute("xread", "block", 0, "STREAMS", name + "none", "$").isNil(), true);
+        for (String wrong : List.of("GET", "INCR", "SUBSCRIBE")) {
+            fails(ServerException.class, () -> client.execute(wrong, name));
+        }
+        send("SESSION.CLOSE", Long.toString(client.session().id));
+        equal(client.execute("RPUSH", name, "b").toLong(), 2L);
+    }
+
+    private void aJobSucceedsOnlyByItsCommit() throws Exception {
+        LockRequest job = client.lock(name);
+        Duration period = Duration.ofHours(1);
+        for (var wrong : List.of(job.shared(), job.permits(1), job.also("b"), job.reentrant())) {
+            fails(IllegalArgumentException.class, () -> wrong.once(period, section -> null));
+        }
+        fails(IllegalArgumentException.class, () -> job.once(Duration.ofNanos(1), it -> null));
+        for (var future : List.of(
+                new CompletableFuture<>(), CompletableFuture.failedFuture(new IOException()))) {
+            fails(IllegalStateException.class, () -> job.once(period, section -> future));
+        }
+        fails(InterruptedException.class, () -> job.once(period, section -> {
+            Thread.currentThread().interrupt();
+            return null;
+        }));
+        var waiter = new FutureTask<>(() -> {
+            fails(LockBusyException.class,
+                    () -> answered(() -> job.once(period, Duration.ofMillis(50), it -> null)));
+            client.execute("SET", name, "waits");
+            return job.once(period, section -> null);
+        });
+        equal(client.once(name, period, section -> {
+            Threads.startDaemon("test", waiter);
+            eventually(() -> !send("GET", name).isNil() && waiters() == 1);
+            return null;
+        }), true);
+        equal(waiter.get(), false);
+        equal(job.once(period, section -> null), false);
+    }
+
+    private void aHookThatBlocksOrThrowsHarmsNoLock() throws Exception {
+        var events = new SynchronousQueue<LockEvent>();
+        try (Warlock other = builder().onEvent(event -> {
+            while (!events.offer(event)) {
+                LockSupport.parkNanos(1_000_000);
+            }
+            throw new IllegalStateException("a test");
+        }).connect()) {
+            LockRequest request = other.lock(name);
+            fails(IOException.class, () -> request.call(TIMEOUT, lock -> {
+                request.reentrant().await().close();
+                throw new IOException();
+            }));
+            fails(LockLostException.class, () -> request.section(TIMEOUT, section -> {
+                section.write("INCR", name);
+                return send("LOCK.FORCE", name, "a test");
+            }));
+            request.await().close();
+            for (String kind : "GRANTED RELEASED GRANTED LOST GRANTED RELEASED".split(" ")) {
+                LockEvent event = events.take();
+                equal(event.kind() + event.name(), kind + name);
+                equal(event.cause().contains("a test"), kind.equals("LOST"));
+            }
+        }
     }
 
     private void repliesKeepTheirFormsOfResp2() throws Exception {

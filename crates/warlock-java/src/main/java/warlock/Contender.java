@@ -22,6 +22,7 @@ final class Contender {
     final LockRequest request;
     final String owner;
     final Signal signal = new Signal();
+    final Thread waiter = Thread.currentThread();
     /** Whether the session already had a holder or a waiter of the lock. */
     final boolean hasRival;
     /** The mark of the client's calls before the request. */
@@ -37,8 +38,15 @@ final class Contender {
     volatile boolean mustRepeat = true;
     /** Whether the application has left, and the session gives back what the owner has. */
     volatile boolean isAbandoned;
+    /** Whether the job of the request has succeeded elsewhere. */
+    volatile boolean isDone;
+    /** The entries that are not closed. Only a reentrant lock has several. */
+    int entries = 1;
+    /** How many entries end only when the waiter's thread goes on. Only that thread uses this. */
+    int blocks;
 
-    private final Thread waiter = Thread.currentThread();
+    /** Null before the grant, and without a hook. */
+    private volatile Hook.Reporter reporter;
     /** The grant that the application has, or 0 while it waits. */
     private volatile long token;
     private long granted;
@@ -76,20 +84,56 @@ final class Contender {
 
     /** Whether the waiter has nothing to do after this reply, until it is woken. */
     boolean waitsAfter(Reply reply) {
-        return reply.raw().equals("QUEUED") && !mustRepeat && grant() == 0
+        return reply.raw().equals("QUEUED") && !mustRepeat && !isDone && grant() == 0
                 && signal.outcome() == null;
     }
 
     /** Makes the grant the application's, if there is one. */
-    boolean take() {
+    boolean take(Hook.Reporter newReporter) {
         synchronized (session.mutex) {
-            if (grant() != 0 && session.isAlive()) {
+            if (grant() != 0 && !isDone && session.isAlive()) {
                 takeTime = Clock.now();
                 token = granted;
                 mayBeQueued = false;
+                session.client.holders.add(this);
+                if (newReporter != null) {
+                    newReporter.onGrant(this);
+                    reporter = newReporter;
+                }
             }
             return token != 0;
         }
+    }
+
+    /** Adds an entry for a reentrant request. Returns false if the lock was released. */
+    boolean reenter(LockRequest inner) {
+        synchronized (session.mutex) {
+            if (entries <= 0) {
+                return false;
+            } else if (!isHeld()) {
+                throw loss(signal.outcome());
+            } else if (inner.maxHold < request.maxHold) {
+                throw new IllegalArgumentException(
+                        "give maxHold to the outermost entry into lock " + Arguments.quote(name()));
+            }
+            entries++;
+            return true;
+        }
+    }
+
+    long heldFor() {
+        return Clock.now() - takeTime;
+    }
+
+    /** Tells the hook of a loss, or with null of a release. Only the first call counts. */
+    void reportEnd(String cause) {
+        if (reporter != null) {
+            reporter.onEnd(this, cause);
+        }
+    }
+
+    LockLostException loss(String reason) {
+        return new LockLostException("lock " + Arguments.quote(name()) + " is not held: " + reason);
     }
 
     boolean isHeld() {
@@ -183,6 +227,14 @@ final class Contender {
     void lose(String reason) {
         signal.announce(reason);
         wake();
+        // After the last entry, the reply to the release or the commit tells how the grant ends.
+        if (token != 0 && entries > 0) {
+            reportEnd(signal.outcome());
+            // A reentrant lock stays listed until it is closed, so a new entry sees the loss.
+            if (!request.isReentrant) {
+                session.client.holders.remove(this);
+            }
+        }
     }
 
     private void wake() {

@@ -100,10 +100,13 @@ final class Contenders {
         synchronized (session.mutex) {
             Contender contender = byOwner.get(owner);
             if (event.equals("over")) {
-                session.end(describeEnd(push));
+                session.end("outage", describeEnd(push));
             } else if (event.equals("granted")) {
                 onGrant(owner, token, push.at(5).integer(), push.at(9));
             } else if (contender != null && event.equals("withdrawn")) {
+                if (push.at(6).raw().equals("done")) {
+                    contender.isDone = true;
+                }
                 contender.onWithdrawal();
             } else if (contender != null && event.equals("ended")) {
                 contender.onEnd(token, describeEnd(push), push.at(6).raw().equals("released"));

@@ -1,9 +1,13 @@
 package warlock;
 
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CompletionStage;
 
-/** One grant of a lock. The client renews it until it is closed or lost. Any thread may use it. */
+/**
+ * One grant of a lock, or one entry into a reentrant lock. The client renews the grant until it is
+ * closed or lost. Any thread may use it.
+ */
 public final class Lock implements AutoCloseable {
     static final String BROKEN_OFF = "its holder was ended by an exception";
 
@@ -11,7 +15,7 @@ public final class Lock implements AutoCloseable {
     final Session session;
 
     private final Signal signal;
-    private boolean isReleased;
+    private volatile boolean isReleased;
 
     Lock(Contender contender) {
         this.contender = contender;
@@ -31,7 +35,7 @@ public final class Lock implements AutoCloseable {
 
     /** Whether it is neither lost nor released. This is right at once after a pause. */
     public boolean isHeld() {
-        return contender.isHeld();
+        return contender.isHeld() && !isReleased;
     }
 
     /**
@@ -57,18 +61,22 @@ public final class Lock implements AutoCloseable {
 
     /**
      * Frees the lock, also in an interrupted thread. If no node answers within the client's
-     * timeout, the release goes on in the background. Further calls do nothing.
+     * timeout, the release goes on in the background. Further calls do nothing. A reentrant lock is
+     * freed with its last entry.
      *
      * @throws LockLostException if the lock has not lasted
      */
     @Override
     public void close() {
+        String end = isReleased || contender.isHeld() ? null : signal.outcome();
         if (beginRelease(Signal.RELEASED)) {
-            boolean hasLasted = finishRelease(session.cluster.timeout);
+            boolean hasLasted = release(session.cluster.timeout);
             checkNotLost();
             if (!hasLasted) {
                 throw loss(contender.endReason());
             }
+        } else if (end != null) {
+            throw loss(end);
         }
     }
 
@@ -104,7 +112,7 @@ public final class Lock implements AutoCloseable {
         return reply.checked();
     }
 
-    /** Tells work that still runs, before the lock is freed. False if it was released before. */
+    /** Tells work that still runs, before the lock is freed. False unless the grant ends now. */
     boolean beginRelease(String outcome) {
         try {
             synchronized (session.mutex) {
@@ -112,8 +120,12 @@ public final class Lock implements AutoCloseable {
                     return false;
                 }
                 isReleased = true;
-                isHeld();
+                contender.isHeld();
+                if (--contender.entries != 0) {
+                    return false;
+                }
                 signal.set(outcome);
+                session.client.holders.remove(contender);
             }
             signal.deliver();
             return true;
@@ -121,8 +133,17 @@ public final class Lock implements AutoCloseable {
             // A full heap must not leave a lock that is renewed for ever.
             signal.set(BROKEN_OFF);
             session.contenders.retire(contender);
+            contender.reportEnd(null);
             throw error;
         }
+    }
+
+    /** As {@link #beginRelease}, but ends the grant for all other entries too. */
+    void beginCommit() {
+        synchronized (session.mutex) {
+            contender.entries = 1;
+        }
+        beginRelease(Signal.RELEASED);
     }
 
     /** Frees the lock, or leaves that to the session. False if the grant had ended before. */
@@ -150,13 +171,13 @@ public final class Lock implements AutoCloseable {
     /** Frees the lock without an exception, and waits little for that. */
     void abandon() {
         if (beginRelease(BROKEN_OFF)) {
-            finishRelease(session.cluster.attemptTimeout);
+            release(session.cluster.attemptTimeout);
         }
     }
 
     void check() {
         if (!isHeld()) {
-            throw loss(signal.outcome());
+            throw loss(Objects.requireNonNullElse(signal.outcome(), Signal.RELEASED));
         }
     }
 
@@ -167,7 +188,16 @@ public final class Lock implements AutoCloseable {
     }
 
     LockLostException loss(String reason) {
-        return new LockLostException(
-                "lock " + Arguments.quote(contender.name()) + " is not held: " + reason);
+        return contender.loss(reason);
+    }
+
+    private boolean release(long timeout) {
+        boolean hasLasted = true;
+        try {
+            hasLasted = finishRelease(timeout);
+            return hasLasted;
+        } finally {
+            contender.reportEnd(hasLasted ? null : contender.endReason());
+        }
     }
 }

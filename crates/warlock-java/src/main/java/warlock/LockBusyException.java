@@ -18,8 +18,13 @@ public final class LockBusyException extends WarlockException {
     }
 
     LockBusyException(String name, String owner, long milliseconds) {
-        super(String.format(Locale.ROOT, "lock %s is busy: %s has held it for %.3f s",
-                Arguments.quote(name), Arguments.quote(owner), milliseconds / 1e3), null);
+        this(owner, milliseconds, String.format(Locale.ROOT,
+                "lock %s is busy: %s has held it for %.3f s",
+                Arguments.quote(name), Arguments.quote(owner), milliseconds / 1e3));
+    }
+
+    LockBusyException(String owner, long milliseconds, String message) {
+        super(message, null);
         this.owner = Arguments.decode(owner);
         heldFor = Duration.ofMillis(milliseconds);
     }

@@ -72,7 +72,8 @@ final class Releaser {
             }
             synchronized (session.mutex) {
                 if (denied > 0 && denied == session.contenders.size()) {
-                    session.end("it was closed to free a lock that its user may not free");
+                    session.end("denied",
+                            "it was closed to free a lock that its user may not free");
                 }
             }
             // The calls may have used up a wake-up.

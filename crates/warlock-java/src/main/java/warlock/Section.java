@@ -82,7 +82,7 @@ public final class Section {
 
     /** Frees the lock in every case. */
     void commit() throws InterruptedException {
-        lock.beginRelease(Signal.RELEASED);
+        lock.beginCommit();
         try {
             lock.checkNotLost();
             List<String> steps = steps();
@@ -93,8 +93,12 @@ public final class Section {
                 session.check();
             }
             conclude(reply.checked());
+        } catch (LockLostException loss) {
+            lock.contender.reportEnd(loss.getMessage());
+            throw loss;
         } finally {
             lock.finishRelease(session.cluster.attemptTimeout);
+            lock.contender.reportEnd(null);
         }
     }
 

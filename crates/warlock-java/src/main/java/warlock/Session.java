@@ -10,6 +10,8 @@ import java.util.concurrent.locks.LockSupport;
 public final class Session {
     /** Timers stop while the machine sleeps, so a thread reads the clock this often. */
     private static final long CHECK_INTERVAL = 100;
+    /** So many characters fit into the 1,024 bytes of a reason. */
+    private static final int REASON_MAX = 341;
 
     private interface Job {
         void run() throws InterruptedException;
@@ -35,6 +37,8 @@ public final class Session {
     /** The thread that reads the clock, while it rests because nothing relies on the session. */
     private Thread resting;
     private boolean hasEnded;
+    /** The first word of the reason in the history of its locks. */
+    private volatile String endKind;
     /** What has ended one of the threads. */
     private volatile Throwable crash;
 
@@ -66,9 +70,10 @@ public final class Session {
     public boolean isAlive() {
         synchronized (mutex) {
             if (!hasEnded && crash != null) {
-                end("a thread of the session has failed: " + crash);
+                end("failure", "a thread of the session has failed: " + crash);
             } else if (!hasEnded && untilLoss() <= 0) {
-                end("the session could not be renewed in time: " + stream.describeFailure());
+                end(stream.isRefused() ? "denied" : "outage",
+                        "the session could not be renewed in time: " + stream.describeFailure());
             }
             return signal.outcome() == null;
         }
@@ -134,9 +139,12 @@ public final class Session {
     }
 
     /** If memory runs out in this method, the next call completes it. */
-    void end(String reason) {
+    void end(String kind, String reason) {
         synchronized (mutex) {
             if (!hasEnded) {
+                if (signal.outcome() == null) {
+                    endKind = kind;
+                }
                 signal.announce(reason);
                 contenders.loseAll(signal.outcome());
                 mutex.notifyAll();
@@ -149,7 +157,7 @@ public final class Session {
     boolean endIfOver(Reply reply) {
         boolean isOver = reply.hasCode("NOSESSION");
         if (isOver) {
-            end("the session has expired or was closed");
+            end("outage", "the session has expired or was closed");
         }
         return isOver;
     }
@@ -179,7 +187,7 @@ public final class Session {
             for (long pause = 0; ; pause = CHECK_INTERVAL) {
                 try {
                     Thread.sleep(pause);
-                    end("a thread of the session has failed: " + crash);
+                    end("failure", "a thread of the session has failed: " + crash);
                     cleanUp.run();
                     return;
                 } catch (Throwable error) {
@@ -204,7 +212,7 @@ public final class Session {
                     resting = Thread.currentThread();
                 }
                 if (rest < 0) {
-                    end("the session held nothing");
+                    end("shutdown", "the session held nothing");
                 }
             }
             Threads.park(Math.min(rest, client.ttl / 3));
@@ -214,9 +222,11 @@ public final class Session {
     private void closeInCluster() throws InterruptedException {
         // Holders that were told of the loss have time to stop.
         client.closing.await(grace(), TimeUnit.MILLISECONDS);
+        String reason = String.join(": ", endKind, signal.outcome());
+        reason = reason.substring(0, Math.min(reason.length(), REASON_MAX));
         try {
             cluster.call(Deadline.after(cluster.closeTimeout()))
-                    .send(Arguments.join("SESSION.CLOSE", id));
+                    .send(Arguments.command("SESSION.CLOSE", id, "REASON", reason));
         } catch (WarlockException | IllegalStateException error) {
             // The session ends with its TTL.
         }

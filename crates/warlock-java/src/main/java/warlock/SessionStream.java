@@ -112,6 +112,11 @@ final class SessionStream {
         }
     }
 
+    /** Whether the cluster refuses the login or the renewal. */
+    boolean isRefused() {
+        return refusal != null || link.haveAllFailed(RejectedException.class::isInstance);
+    }
+
     /** Why no renewal has been confirmed. */
     String describeFailure() {
         String reply = refusal;

@@ -7,9 +7,14 @@ import java.util.concurrent.locks.LockSupport;
 final class Threads {
     private Threads() {}
 
-    static Thread startDaemon(String name, Runnable job) {
+    static Thread daemon(String name, Runnable job) {
         Thread thread = new Thread(null, job, "warlock-".concat(name), 0, false);
         thread.setDaemon(true);
+        return thread;
+    }
+
+    static Thread startDaemon(String name, Runnable job) {
+        Thread thread = daemon(name, job);
         thread.start();
         return thread;
     }

@@ -15,6 +15,7 @@ import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -25,6 +26,9 @@ public final class Warlock implements AutoCloseable {
     final long ttl;
     final Cluster cluster;
     final Serials serials;
+    final Holders holders = new Holders();
+    /** Null if the application has none. */
+    final Hook hook;
     final CountDownLatch closing = new CountDownLatch(1);
     /** The time after which a session that holds nothing ends, and its threads with it. */
     volatile long idleMax = 60_000;
@@ -36,9 +40,10 @@ public final class Warlock implements AutoCloseable {
     /** The names of the commands that only read. The first session fetches them. */
     private volatile Set<String> readCommands;
 
-    Warlock(Cluster cluster, long ttl) {
+    Warlock(Cluster cluster, long ttl, Hook hook) {
         this.cluster = cluster;
         this.ttl = ttl;
+        this.hook = hook;
         serials = new Serials(cluster);
     }
 
@@ -50,8 +55,38 @@ public final class Warlock implements AutoCloseable {
     /** Describes an exclusive lock. Nothing is sent yet. */
     public LockRequest lock(String name) {
         List<String> names = List.of(Arguments.lockName(name));
-        return new LockRequest(
-                this, names, List.of(), cluster.clientName, Deadline.UNLIMITED, List.of());
+        return new LockRequest(this, names, List.of(), cluster.clientName, Deadline.UNLIMITED,
+                List.of(), false, 0);
+    }
+
+    /** Runs work unless it has succeeded within the period. See {@link LockRequest#once}. */
+    public <E extends Exception> boolean once(
+            String name, Duration period, Work<Section, ?, E> work) throws E, InterruptedException {
+        return lock(name).once(period, work);
+    }
+
+    /**
+     * Executes a data command or a script without a lock. A read is repeated until a node answers,
+     * and a write is executed exactly once. An argument is a string, a {@code byte[]} or a number.
+     * A blocking command, such as BLPOP, does not wait: it returns as if its timeout had passed.
+     */
+    public Reply execute(String command, Object... arguments) throws InterruptedException {
+        List<String> words = Arguments.command(command, arguments);
+        Deadline deadline = cluster.deadline();
+        Session session = session(false, deadline);
+        // XREAD is the only read that can wait, and no command waits inside a call.
+        boolean mayBlock = command.equalsIgnoreCase("XREAD")
+                && words.stream().anyMatch("BLOCK"::equalsIgnoreCase);
+        if (isRead(words) && !mayBlock) {
+            serials.settle(deadline);
+            return cluster.call(deadline).send(words).checked();
+        }
+        Reply reply = serials.execute(session, words);
+        if (reply.hasCode("NOSESSION") && !session.isAlive()) {
+            // The session had ended, and the command was not executed.
+            reply = serials.execute(session(false, cluster.deadline()), words);
+        }
+        return reply.checked();
     }
 
     /**
@@ -79,7 +114,7 @@ public final class Warlock implements AutoCloseable {
 
     /**
      * Ends all locks, waits and session keys, and then the client's threads. If no node answers,
-     * the locks end with the TTL.
+     * the locks end with the TTL. A hook gets a second for its remaining events.
      */
     @Override
     public void close() {
@@ -87,7 +122,7 @@ public final class Warlock implements AutoCloseable {
         synchronized (threads) {
             closing.countDown();
             if (current != null) {
-                current.end("the client was closed");
+                current.end("shutdown", "the client was closed");
             }
             running = List.copyOf(threads);
         }
@@ -96,6 +131,9 @@ public final class Warlock implements AutoCloseable {
             Deadline deadline = Deadline.after(2 * cluster.closeTimeout());
             for (Thread thread : running) {
                 thread.join(deadline.remaining() + 1);
+            }
+            if (hook != null) {
+                hook.flush();
             }
         } catch (InterruptedException error) {
             isInterrupted = true;
@@ -179,6 +217,7 @@ public final class Warlock implements AutoCloseable {
         private String password = "";
         private SSLContext tls;
         private boolean discovers = true;
+        private Consumer<LockEvent> listener;
 
         private Builder(String... addresses) {
             for (String address : addresses) {
@@ -241,6 +280,15 @@ public final class Warlock implements AutoCloseable {
             return this;
         }
 
+        /**
+         * Reports each grant, release and loss. One thread calls the hook, in the order of the
+         * events, so a slow hook delays only later events. An exception is logged.
+         */
+        public Builder onEvent(Consumer<LockEvent> hook) {
+            listener = Objects.requireNonNull(hook);
+            return this;
+        }
+
         /** Returns once a node has accepted the login. */
         public Warlock connect() throws InterruptedException {
             Logins logins = new Logins(credentials, new Login(user, password, tls, false, false));
@@ -254,7 +302,7 @@ public final class Warlock implements AutoCloseable {
                 cluster.link.close();
                 throw error;
             }
-            return new Warlock(cluster, ttl);
+            return new Warlock(cluster, ttl, listener == null ? null : new Hook(listener));
         }
 
         private static long milliseconds(String what, Duration value) {
