@@ -313,6 +313,14 @@ func TestAValueOfTheGrantServesOneReadUnlessItMayHaveChanged(t *testing.T) {
 	expect(t, second(client.Lock(background, name, Reads(make([]string, 17)...))), ErrInvalid)
 }
 
+func TestTheValuesOfAGrantMayFollowASnapshot(t *testing.T) {
+	h := &hold{}
+	h.noteGrantLocked(7, 1, nil)
+	h.noteGrantLocked(6, 1, []any{"key", "old"})
+	h.noteGrantLocked(7, 1, []any{"key", "value"})
+	equal(t, h.values["key"], "value")
+}
+
 func TestAPlainCommandNeedsNoLockAndNeverBlocks(t *testing.T) {
 	client, name := start(t)
 	equal(t, must(client.Do(background, "RPUSH", name, "a", 2)).String(), "2")

@@ -247,6 +247,8 @@ func (h *hold) noteGrantLocked(token, logTime int64, values any) {
 	if token > h.granted && h.token == 0 {
 		h.granted, h.grantTime, h.values = token, logTime, mapOf(values)
 		notify(h.changed)
+	} else if token == h.granted && h.token == 0 && h.values == nil {
+		h.values = mapOf(values) // A snapshot, which has no values, has told of the grant first.
 	}
 }
 
