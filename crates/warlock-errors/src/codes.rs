@@ -176,9 +176,10 @@ catalogue! {
             healthy, and retry.",
         /// `user add` found a user of that name with another password or other rights.
         UserExists = "user-exists" => "Choose another name, or change the user with `ACL SETUSER`. \
-            To replace it, run `warlock-admin exec ACL DELUSER NAME` first.",
+            To replace it, run `warlock-admin user remove NAME` first.",
         /// `secure enforce` would lock out connected clients or peers, or cannot ask every node. Or
-        /// `cert rotate-ca --finish` would lock out an administrator.
+        /// `cert rotate-ca --finish` would lock out an administrator, or `user rotate --finish` a
+        /// client.
         ClientsWouldBeLockedOut = "would-lock-out" => "Move the listed clients to TLS and users, \
             and make every node reachable, or pass --force." see "operating/security.md",
         /// The file to write already exists, or a key on the server that an export copies into.

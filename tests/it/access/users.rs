@@ -1,4 +1,4 @@
-//! `warlock-admin user add`.
+//! `warlock-admin user`.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use warlock_client::Credentials;
 use warlock_support::{Root, needs};
-use warlock_tests::{Client, Cluster, Secured, admin, operate};
+use warlock_tests::{Client, Cluster, Http, Secured, admin, done, eventually, operate};
 
 use super::reply;
 use crate::manual::page::Page;
@@ -185,4 +185,98 @@ fn the_file_belongs_to_who_ran_sudo_and_the_printed_line_logs_in() {
     let output = app.arg("--credentials").arg(&path).args(["lock", "a:1", "--", "true"]).output();
     assert!(output.as_ref().unwrap().status.success(), "{output:?}");
     assert_eq!(secured.exec("ACL LOG"), "", "the client is denied nothing");
+}
+
+/// Runs `user rotate` for the file `app` beside the nodes.
+fn rotate(cluster: &Cluster, words: &str) -> Output {
+    let file = cluster.directory().join("app");
+    let start = ["--json", "user", "rotate", "--out", file.to_str().unwrap()];
+    operate(cluster.node(1), &Vec::from_iter(start.into_iter().chain(words.split(' '))))
+}
+
+fn password(cluster: &Cluster) -> String {
+    Credentials::read(cluster.directory().join("app")).unwrap().password.unwrap()
+}
+
+#[test]
+fn a_rotation_ends_only_when_every_node_says_that_nobody_uses_the_old_password() {
+    let mut cluster = Cluster::builder().start();
+    cluster.await_company();
+    result(&add(&cluster, "app --prefix app:", "app"));
+    let (old, mut worker) = (password(&cluster), cluster.node(3).connect());
+    worker.ok(&["AUTH", "app", &old]);
+    worker.ok(&["CLIENT", "SETNAME", "forgotten"]);
+    assert_eq!(result(&rotate(&cluster, "app"))["changed"], true);
+    let new = password(&cluster);
+    assert_eq!(result(&rotate(&cluster, "app"))["changed"], false);
+    assert!(new != old && new == password(&cluster));
+
+    assert_refused(&rotate(&cluster, "app --finish --unused-for 0s"), "(forgotten) is logged in");
+    worker.ok(&["AUTH", "app", &old]);
+    worker.ok(&["AUTH", "app", &new]);
+    assert_refused(&rotate(&cluster, "app --finish"), "has used it");
+    cluster.node_mut(3).kill();
+    eventually("the node is missed", || {
+        let output = rotate(&cluster, "app --finish --unused-for 0s");
+        assert!(!output.status.success(), "{output:?}");
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        said.contains("n3: cannot be asked").then_some(()).ok_or(said)
+    });
+    cluster.node_mut(3).start();
+    cluster.await_ready();
+    cluster.await_company();
+    let mut worker = cluster.node(2).connect();
+    worker.ok(&["AUTH", "app", &new]);
+    for is_changed in [true, false] {
+        assert_eq!(result(&rotate(&cluster, "app --finish"))["changed"], is_changed);
+    }
+    assert!(reply(&mut worker, &format!("AUTH app {old}")).contains("WRONGPASS"));
+}
+
+#[test]
+fn a_rotation_sees_the_clients_of_the_gateway_and_of_the_etcd_port() {
+    let cluster = Cluster::builder().with_etcd().nodes(1).with_gateway().start();
+    let node = cluster.node(1);
+    result(&add(&cluster, "app --prefix app: --etcd", "app"));
+    for (address, path, name) in [
+        (node.gateway_address(), "/v1/login", "user"),
+        (node.etcd_address(), "/v3/auth/authenticate", "name"),
+    ] {
+        let login = serde_json::json!({ name: "app", "password": password(&cluster) });
+        result(&rotate(&cluster, "app"));
+        let answer = Http::connect(address).unwrap().json("POST", path, &login);
+        assert!(answer.json()["token"].is_string(), "{path}");
+        assert_refused(&rotate(&cluster, "app --finish"), "n1: 127.");
+        result(&rotate(&cluster, "app --finish --force"));
+    }
+}
+
+#[test]
+fn an_interrupted_rotation_is_completed_and_users_are_listed_and_removed() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let (node, draft) = (cluster.node(1), cluster.directory().join("app.next"));
+    let listed = || result(&operate(node, &["--json", "user", "list"]))["users"].clone();
+    result(&add(&cluster, "app --prefix app:", "app"));
+    for (drawn, was_added) in [("first", false), ("second", true)] {
+        Credentials::new("app", drawn).write(&draft).unwrap();
+        if was_added {
+            node.connect().ok(&["ACL", "SETUSER", "app", &format!(">{drawn}")]);
+            assert_refused(&rotate(&cluster, "app --finish"), "lacks the newest password");
+        }
+        result(&rotate(&cluster, "app"));
+        assert!(password(&cluster) == drawn && !draft.exists());
+        assert_eq!(listed()[0]["passwords"], 2);
+        result(&rotate(&cluster, "app --finish"));
+        assert_eq!(listed()[0]["passwords"], 1);
+    }
+    node.connect().ok(&["ACL", "SETUSER", "app", ">third"]);
+    assert_refused(&rotate(&cluster, "app"), "has 2 passwords");
+    assert_refused(&rotate(&cluster, "default"), "no password to rotate");
+    assert!(done(node, &["user", "list"]).contains("~app:*"));
+    for is_removed in [true, false] {
+        let output = operate(node, &["--json", "user", "remove", "app"]);
+        assert_eq!(result(&output)["removed"], is_removed);
+    }
+    assert_eq!(listed()[0]["name"], "default");
+    assert_refused(&rotate(&cluster, "app"), "there is no user app");
 }

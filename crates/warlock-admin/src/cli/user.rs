@@ -1,8 +1,11 @@
 //! The arguments of `user`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
+
+use super::values;
 
 /// Each prefix becomes several patterns, and a user has at most 1,024.
 pub(crate) const PREFIXES_MAX: usize = 32;
@@ -28,6 +31,45 @@ pub(crate) enum UserAction {
     /// after an interruption.
     #[command(after_help = EXAMPLES)]
     Add(NewUser),
+    /// List the users, with the number of their passwords and their key patterns.
+    List,
+    /// Remove a user, close its connections and revoke its certificates.
+    ///
+    /// Its keys stay, and its locks until they expire. A user that does not exist is not an error.
+    Remove {
+        /// The name of the user.
+        #[arg(value_parser = name)]
+        name: String,
+    },
+    /// Replace the password of a user, without locking out its clients.
+    ///
+    /// The command adds a password, and writes it into the credentials file. When every client has
+    /// that file, --finish removes the old password. It refuses while a client of any node uses
+    /// the old password, or if a node cannot be asked.
+    ///
+    /// Both steps can be repeated with the same arguments, also after an interruption.
+    Rotate(Rotation),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Rotation {
+    /// The name of the user.
+    #[arg(value_parser = name)]
+    pub(crate) name: String,
+    /// The credentials file with the new password. It is created, or updated if it has the old one.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: PathBuf,
+    /// Remove the old password.
+    #[arg(long)]
+    pub(crate) finish: bool,
+    /// Also refuse to finish if a client that is no longer connected has used the old password
+    /// within this time.
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = values::wait)]
+    #[arg(requires = "finish")]
+    pub(crate) unused_for: Duration,
+    /// Finish even if clients may use the old password.
+    #[arg(long, requires = "finish")]
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, Args)]

@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use warlock_paxos::Instant;
 use warlock_store::access::{Access, Account, Denial};
 
+use crate::access::old_passwords::OldPasswords;
 use crate::access::restrictions::Restrictions;
 use crate::access::throttle::{Attempt, Failures, Patience, Wait};
 use crate::limits::{FAILED_LOGINS_KEPT, FAILURES_MAX, MASTER_AWAITED};
@@ -25,6 +26,7 @@ pub struct Logins {
     /// Until when a master that was lost is expected back, in nanoseconds of the clock.
     master_awaited: AtomicU64,
     pub(crate) restrictions: Restrictions,
+    pub(crate) old_passwords: OldPasswords,
 }
 
 /// The outcome of an attempt to log in.

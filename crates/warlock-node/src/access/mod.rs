@@ -3,6 +3,7 @@
 //! The users and the policy are replicated state, in [`warlock_store::access`].
 
 pub mod logins;
+pub(crate) mod old_passwords;
 pub mod opening;
 pub mod openness;
 pub(crate) mod restrictions;

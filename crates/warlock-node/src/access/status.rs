@@ -45,6 +45,24 @@ pub(crate) struct Stragglers {
     pub(crate) examples: Vec<String>,
 }
 
+/// The reply to `WARLOCK SECURE LOGINS`.
+#[derive(Debug, Serialize)]
+pub(crate) struct PasswordUse {
+    pub(crate) node: u16,
+    /// Those that are connected, and then the most recent.
+    pub(crate) clients: Vec<PasswordClient>,
+}
+
+/// A connection that has logged in with a password, or an address that has used it.
+#[derive(Debug, Serialize)]
+pub(crate) struct PasswordClient {
+    /// `None` stands for the addresses for which the node had no room.
+    pub(crate) address: Option<String>,
+    pub(crate) name: Option<String>,
+    /// The time since its last use; `None` for an open connection.
+    pub(crate) ago_ms: Option<u64>,
+}
+
 /// An entry of the audit trail, in `WARLOCK AUDIT` and in `audit.file`.
 #[derive(Debug, Serialize)]
 pub struct AuditLine<'a> {

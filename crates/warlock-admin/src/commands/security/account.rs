@@ -8,6 +8,8 @@ use crate::output::failure::Failure;
 
 pub(super) struct Account {
     pub(super) is_enabled: bool,
+    /// Any password logs it in.
+    pub(super) has_no_password: bool,
     /// The SHA-256 of each password, in hexadecimal.
     pub(super) hashes: Vec<String>,
     /// The whole reply, with the rules.
@@ -24,7 +26,8 @@ impl Account {
             let words = fields.get(name).and_then(|it| Vec::<String>::from_value(it.clone()).ok());
             words.ok_or_else(|| Failure::unexpected("ACL GETUSER"))
         };
-        let (is_enabled, hashes) = (list("flags")?.iter().any(|it| it == "on"), list("passwords")?);
-        Ok(Some(Self { is_enabled, hashes, fields }))
+        let (flags, hashes) = (list("flags")?, list("passwords")?);
+        let [is_enabled, has_no_password] = ["on", "nopass"].map(|it| flags.contains(&it.into()));
+        Ok(Some(Self { is_enabled, has_no_password, hashes, fields }))
     }
 }

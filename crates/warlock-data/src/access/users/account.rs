@@ -167,6 +167,12 @@ impl Account {
         self.passwords.contains(hash)
     }
 
+    /// The SHA-256 of each of its passwords but the newest.
+    #[must_use]
+    pub fn older_passwords(&self) -> &[[u8; 32]] {
+        &self.passwords[..self.passwords.len().saturating_sub(1)]
+    }
+
     /// Whether it is enabled and this password logs it in. The comparison takes constant time.
     #[must_use]
     pub fn accepts(&self, password: &[u8]) -> bool {

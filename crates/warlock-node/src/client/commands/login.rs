@@ -79,7 +79,7 @@ pub(super) fn log_in(
         LoginVerdict::Accepted(account) => {
             let state = &mut *call.connection;
             state.login.log_in(account, password, state.has_proof, node.now);
-            state.publish_login();
+            state.publish_new_login(&node.shared.logins, node.now);
             Ok(None)
         }
         LoginVerdict::Refused if lags(call) => Err(UNLEARNED.into()),

@@ -37,7 +37,7 @@ pub(super) fn log_in(call: &mut Call<'_>) -> Result<(), CommandError> {
     }
     let state = &mut *call.connection;
     state.login.log_in_as(bearer, state.has_proof, call.node.now);
-    state.publish_login();
+    state.publish_new_login(&call.node.shared.logins, call.node.now);
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 mod cert;
 mod memory;
 mod observing;
+mod password_use;
 mod placement;
 mod quota;
 mod secure;
@@ -61,7 +62,8 @@ pub(super) const COMMANDS: &[Row] = &[
     operation("warlock|upgrade", 3, "").usage("FINISH")
         .docs("0.2.0", "O(1)", "Put the newest feature version into force"),
     security("warlock|secure", -3, secure::secure, "Set up, show or enforce TLS and users")
-        .usage("<STATUS | INIT password-hash [user] | ROTATE | ENFORCE [FORCE]>"),
+        .usage("<STATUS | INIT password-hash [user] | ROTATE | ENFORCE [FORCE] | \
+                LOGINS user password-hash>"),
     security("warlock|cert", -3, cert::cert, "Use or replace the certificate authority")
         .usage("<CA | ISSUE user [TTL seconds] | ROTATE-CA [FINISH]>"),
     security("warlock|audit", -2, audit, "Return the newest audit events, or add a note")

@@ -15,6 +15,7 @@ use warlock_store::access::Account;
 use warlock_store::entry::User;
 
 use super::endpoint::Endpoint;
+use crate::access::old_passwords::PasswordId;
 use crate::api::worker::ConnectionId;
 use crate::client::limits::ARRIVAL_MAX;
 use crate::statistics::users::Counted;
@@ -75,7 +76,11 @@ pub(crate) struct Names {
     pub(crate) library_version: String,
     /// The user as whom it has logged in.
     pub(crate) user: Option<String>,
+    /// The password with which it has logged in, also by way of a token.
+    pub(crate) password: Option<PasswordId>,
     pub(crate) is_tls: bool,
+    /// It is a shared link, and this is the login of its last caller.
+    pub(crate) is_shared: bool,
 }
 
 impl Names {

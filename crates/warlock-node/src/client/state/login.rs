@@ -13,6 +13,7 @@ use warlock_store::{
 };
 
 use super::origin::Origin;
+use crate::access::old_passwords::PasswordId;
 use crate::access::openness::{Demand, Openness, Port};
 use crate::access::throttle::Wait;
 use crate::client::limits::LOGIN_MAX;
@@ -30,6 +31,8 @@ pub(crate) struct Login {
     /// What the user was found by, while it has to be judged again at each version of the users:
     /// until it is confirmed, and always for the gateway, where each request shows it anew (G3).
     credential: Option<Box<Credential>>,
+    /// The password with which it has logged in, also by way of a token.
+    password: Option<PasswordId>,
     /// The login does not rest on a state that no master has confirmed (A2).
     is_confirmed: bool,
     /// Since when the connection has had to log in.
@@ -96,6 +99,7 @@ impl Login {
             account: None,
             standing: Standing::Open,
             credential: None,
+            password: None,
             is_confirmed: true,
             barred_since: None,
             wait: None,
@@ -126,7 +130,7 @@ impl Login {
     pub(crate) fn reset(&mut self, now: Instant) {
         let certificate = self.origin.certificate.as_ref().map(|_| Credential::Certificate);
         let credential = self.origin.app_user.as_ref().map(|_| Credential::App).or(certificate);
-        self.is_confirmed = credential.is_none();
+        (self.is_confirmed, self.password) = (credential.is_none(), None);
         (self.user, self.credential) = (User::ANONYMOUS, credential.map(Box::new));
         self.assess(now);
     }
@@ -147,6 +151,7 @@ impl Login {
         let is_kept = !proves_nothing && (!is_confirmed || self.origin.is_gateway);
         (self.user, self.credential) = (user, is_kept.then(credential));
         self.is_confirmed = is_confirmed || proves_nothing;
+        self.password = Some(PasswordId::of(&Sha256::digest(password).into()));
         self.assess(now);
     }
 
@@ -154,6 +159,11 @@ impl Login {
     pub(crate) fn log_in_as(&mut self, bearer: Bearer, is_confirmed: bool, now: Instant) {
         (self.user, self.credential) = (bearer.user, Some(Box::new(Credential::Bearer(bearer))));
         self.is_confirmed = is_confirmed;
+        self.password = if let Basis::Password(hash) = &bearer.basis {
+            Some(PasswordId::of(hash))
+        } else {
+            None
+        };
         self.assess(now);
     }
 
@@ -279,6 +289,10 @@ impl Login {
     /// The user in whose name its commands are executed.
     pub(crate) const fn user(&self) -> User {
         self.user
+    }
+
+    pub(crate) const fn password(&self) -> Option<PasswordId> {
+        self.password
     }
 
     pub(crate) fn is_anonymous(&self) -> bool {

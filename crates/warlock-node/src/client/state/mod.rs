@@ -10,6 +10,7 @@ pub(super) mod watch;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use warlock_paxos::Instant;
 use warlock_resp::{Protocol, Request};
 use warlock_store::entry::User;
 use warlock_store::entry::{Caller, ConnectionId};
@@ -20,6 +21,7 @@ use self::tracking::{Mode, Tracking};
 use self::transaction::TransactionState;
 use super::front::registry::{Client, Mark, Marks, Summary};
 use super::worker::tracked_keys::TrackedKeys;
+use crate::access::logins::Logins;
 
 /// The number of databases of a cluster.
 pub(super) const DATABASES: u8 = 16;
@@ -148,7 +150,18 @@ impl ConnectionState {
         let login = &self.login;
         let user = (!login.is_anonymous()).then(|| login.name().to_owned());
         self.client.move_seat(login.user());
-        self.client.rename(|names| (names.user, names.is_tls) = (user, login.origin().is_tls));
+        self.client.rename(|names| {
+            (names.user, names.password) = (user, login.password());
+            (names.is_tls, names.is_shared) = (login.origin().is_tls, login.origin().is_shared);
+        });
+    }
+
+    /// Publishes a login that the client has just made, and records the use of an old password.
+    pub(super) fn publish_new_login(&self, logins: &Logins, now: Instant) {
+        self.publish_login();
+        if let Some((account, password)) = self.login.account().zip(self.login.password()) {
+            logins.old_passwords.note(account, password, self.client.peer().ip(), now);
+        }
     }
 
     /// What others can see of the connection, brought up to date while a command of it runs.

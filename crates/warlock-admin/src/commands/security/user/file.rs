@@ -81,7 +81,7 @@ fn sudoer() -> Option<(u32, Option<u32>)> {
     Some((user, number("SUDO_GID")))
 }
 
-fn exists(path: &Path, reason: &str) -> Failure {
+pub(super) fn exists(path: &Path, reason: &str) -> Failure {
     Failure::new(ErrorCode::FileExists, format!("{} exists, and {reason}", path.display()))
         .advise("Nothing was changed. Name another file, or move this one away.")
 }

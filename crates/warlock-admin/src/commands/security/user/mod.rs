@@ -1,8 +1,10 @@
-//! `user add`: creates the user of an application, and its credentials file.
+//! `user`. This file has `user add`, which creates a user and its credentials file.
 
 pub(super) mod file;
+mod list;
 mod recipe;
 mod redis_cli;
+mod rotate;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -29,7 +31,7 @@ use crate::cluster::status::Status;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-/// Milliseconds for which a killed command keeps others from adding the same user.
+/// Milliseconds for which a killed command keeps others from changing the same user.
 const TURN_MS: &str = "15000";
 
 /// What a run has done.
@@ -44,7 +46,21 @@ enum Outcome {
 }
 
 pub(in crate::commands) async fn user(
-    UserAction::Add(user): &UserAction,
+    action: &UserAction,
+    arguments: &Arguments,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    match action {
+        UserAction::Add(user) => add_and_report(user, arguments, operator, output).await,
+        UserAction::List => list::list(operator.client(), output).await,
+        UserAction::Remove { name } => list::remove(name, operator, output).await,
+        UserAction::Rotate(request) => rotate::rotate(request, arguments, operator, output).await,
+    }
+}
+
+async fn add_and_report(
+    user: &NewUser,
     arguments: &Arguments,
     operator: &Operator,
     output: &Output,
@@ -183,7 +199,7 @@ async fn await_turn(
             Ok(Value::Integer(token)) => {
                 return Ok(Some(Command::new("LOCK.RELEASE").arg(&lock).arg(token.to_string())));
             }
-            Ok(_) => operator.pause(&format!("another command is adding {name}")).await?,
+            Ok(_) => operator.pause(&format!("another command is changing {name}")).await?,
             // Users can be added without the right to locks, and when the memory is full.
             Err(Error::Server(_)) => return Ok(None),
             Err(error) => return Err(error.into()),

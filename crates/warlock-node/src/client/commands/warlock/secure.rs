@@ -8,7 +8,7 @@ use warlock_store::access::{
 };
 use warlock_store::entry::User;
 
-use super::json;
+use super::{json, password_use};
 use crate::access::status::{SecurityStatus, Stragglers};
 use crate::client::commands::call::{Call, NodeView, Outcome, SYNTAX, shown};
 use crate::client::front::registry::Client;
@@ -27,6 +27,7 @@ pub(super) fn secure(call: &mut Call<'_>) -> Outcome {
         (b"STATUS", []) => json(&status(call.node, Some(call.connection.client.id())), call),
         (b"INIT", [hash]) => init(call, hash, b"admin"),
         (b"INIT", [hash, user]) => init(call, hash, user),
+        (b"LOGINS", [user, hash]) => password_use::logins(call, user, &parse_hash(hash)?),
         (b"ROTATE", []) => rotate(call),
         (b"ENFORCE", []) => enforce(call, false),
         (b"ENFORCE", [word]) if word.eq_ignore_ascii_case(b"FORCE") => enforce(call, true),
@@ -82,10 +83,14 @@ fn stragglers(mut clients: Vec<Arc<Client>>, asking: Option<u64>) -> Stragglers 
     Stragglers { count: clients.len(), examples: examples.collect() }
 }
 
+fn parse_hash(digits: &[u8]) -> Result<Fingerprint, &'static str> {
+    hex::FromHex::from_hex(digits)
+        .map_err(|_| "ERR give the SHA-256 of the password as 64 hexadecimal digits")
+}
+
 /// Makes the authority, a new secret, and an administrator whose password has this hash.
 fn init(call: &Call<'_>, hash: &[u8], user: &[u8]) -> Outcome {
-    let hash = <Fingerprint as hex::FromHex>::from_hex(hash).map(hex::encode);
-    let hash = hash.map_err(|_| "ERR give the SHA-256 of the password as 64 hexadecimal digits")?;
+    let hash = hex::encode(parse_hash(hash)?);
     let (access, name) = (call.node.shared.store.access(), shown(user));
     if access.trust.authority.is_some() {
         return Err(SECURED.into());

@@ -54,7 +54,7 @@ impl Pipeline {
         self.state.login = Login::of_caller(origin, bearer, &turn.shared.store, turn.now);
         self.state.reads = reads;
         self.state.client.set_peer(peer);
-        self.state.publish_login();
+        self.state.publish_new_login(&turn.shared.logins, turn.now);
         Step::Done
     }
 
