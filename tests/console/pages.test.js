@@ -38,6 +38,10 @@ const queue = (name, owner, ...more) =>
 
 const column = (title) => page.locator(`td[data-title="${title}"]`).allInnerTexts();
 
+/** The holders and waiters on the page of a lock. Its history has owners too. */
+const owners = () =>
+  page.locator(':is([data-key=holders], [data-key=queue]) td[data-title=Owner]').allInnerTexts();
+
 test('an empty cluster has a text for each empty page', async () => {
   const texts = [
     'survives 1 failure',
@@ -64,7 +68,7 @@ test('a holder and its waiters appear in order, and a late force is refused', as
   const token = await queue('report', 'holder');
   for (const owner of ['zeta', 'alpha', 'mike']) await queue('report', owner);
   await eventually(async () =>
-    assert.deepEqual(await column('Owner'), ['holder', 'zeta', 'alpha', 'mike']),
+    assert.deepEqual(await owners(), ['holder', 'zeta', 'alpha', 'mike']),
   );
   await press(page, 'Force release');
   await page.getByLabel('Reason').fill('it hangs');
@@ -91,6 +95,7 @@ test('a deadlock is found from the list, explained and ended with the keyboard',
   await page.keyboard.press('/');
   await page.keyboard.type('lef\n');
   await eventually(async () => assert.deepEqual(await column('Lock'), ['left', 'left']));
+  await sees(page, 'possible deadlock');
   const tabTo = async (text) => {
     while (!(await page.evaluate(() => document.activeElement.textContent)).match(text)) {
       await page.keyboard.press('Tab');
@@ -98,7 +103,7 @@ test('a deadlock is found from the list, explained and ended with the keyboard',
     await page.keyboard.press('Enter');
   };
   await tabTo(/^left$/);
-  await sees(page, 'Deadlock');
+  await sees(page, 'Possible deadlock');
   await tabTo(/^Force release$/);
   await sees(page, 'Next in line');
   await page.keyboard.type('deadlock\n');
@@ -297,13 +302,30 @@ test('the keys and leases of the etcd API are counted, and a lease is a session'
   await sees(page, 'etcd lease 00000000000000ff');
 });
 
-test('a lock of the etcd API is shown with its lease and its queue', async () => {
+test('a lock of the etcd API is shown with its lease and its queue, and forced', async () => {
   for (const lease of [171, 170]) {
     await cluster.send(['ETCD.LEASE', 'GRANT', lease, 600]);
     await cluster.send(['ETCD.TXN', 'PUT', `/<b>job/${lease.toString(16)}`, '', 'LEASE', lease]);
   }
   await visit(page, 'locks');
   await page.locator('tr', { hasText: /<b>job.*00000000000000ab.*1 waiter/ }).waitFor();
+  await queue('/<b>job', 'namesake');
+  const waits = page.locator('section', { hasText: 'Longest waits' });
+  await waits.getByRole('link', { name: '/<b>job' }).click();
+  await sees(page, 'A native lock has the same name');
+  const leases = ['lease 00000000000000ab default', 'lease 00000000000000aa default'];
+  await eventually(async () => assert.deepEqual(await owners(), leases));
+  for (const reason of ['it hangs', 'its lease is closed']) {
+    const [{ session }] = (await cluster.ask('LOCK.QUEUE /<b>job ETCD')).holders;
+    if (reason !== 'it hangs') await visit(page, `sessions/${session}`);
+    await press(page, reason === 'it hangs' ? 'Force release' : 'Close session');
+    await sees(page, 'Force the etcd lock /<b>job');
+    await page.getByLabel('Reason').fill(reason);
+    await confirm(page, 'Force release');
+    await sees(page, `${leases.shift()} no longer holds`);
+    assert.match(JSON.stringify(await cluster.ask('WARLOCK AUDIT')), new RegExp(reason));
+  }
+  assert.equal((await cluster.ask('LOCK.INFO /<b>job')).holders[0].owner, 'namesake');
 });
 
 test('a free lock has its history as a timeline, and its loss is listed', async () => {

@@ -105,14 +105,14 @@ fn a_node_reports_its_version_health_quota_and_locks() {
     let listing: Json = serde_json::from_str(&done(node, &["locks", "--json"])).unwrap();
     assert_eq!(listing["etcd_locks"][0]["holder"]["lease"], format!("{lease:016x}"));
     assert!(done(node, &["locks"]).contains(&format!("/job  holds  etcd  lease {lease:016x}")));
-    let force = |advice: &str| {
-        let output = operate(node, &["force-unlock", "/job", "--reason", "test"]);
-        let is_advised = String::from_utf8_lossy(&output.stdout).contains(advice);
-        assert!(is_advised && output.status.code() == Some(9), "{output:?}");
-    };
-    force(&format!("`etcdctl lease revoke {lease:016x}`"));
     command(node, "ACL SETUSER default -@etcd");
-    force("may hold one that this user cannot see");
+    let output = operate(node, &["force-unlock", "/job", "--reason", "test"]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(said.contains("may hold one that this user cannot see"), "{output:?}");
+    assert_eq!(output.status.code(), Some(9));
+    command(node, "ACL SETUSER default +@etcd");
+    assert!(done(node, &["force-unlock", "/job", "--reason", "test"]).contains("etcd client"));
+    assert!(!done(node, &["locks"]).contains("/job"));
 }
 
 #[test]

@@ -171,6 +171,52 @@ fn a_user_sees_the_history_of_the_locks_that_it_may_inspect() {
 }
 
 #[test]
+fn an_operator_finds_a_deadlock_of_etcd_locks_and_forces_the_right_kind() {
+    let cluster = builder().nodes(1).start();
+    let (node, file) = (cluster.node(1), cluster.directory().join("oncall.credentials"));
+    let path = file.to_str().unwrap();
+    done(node, &["user", "add", "oncall", "--operator", "--out", path]);
+    command(node, "LOCK.ACQUIRE a namesake PX 900000");
+    for lease in 1..=6 {
+        command(node, &format!("ETCD.LEASE GRANT {lease} 900"));
+    }
+    for (name, lease) in
+        ["a", "b", "a", "b", "a", "a", "a", "a"].iter().zip([1, 2, 2, 1, 3, 4, 5, 6])
+    {
+        command(node, &format!("ETCD.TXN PUT {name}/{lease} v LEASE {lease}"));
+    }
+    let words = |line: &'static str| {
+        Vec::from_iter(["--credentials", path].into_iter().chain(line.split(' ')))
+    };
+    for line in ["locks", "top --once"] {
+        let shown = done(node, &words(line));
+        let cycle = "Possible deadlock: a (etcd) -> b (etcd) -> a (etcd)";
+        assert_eq!(shown.matches(cycle).count(), 1, "{shown}");
+    }
+    let listing = || serde_json::from_str::<Json>(&done(node, &words("locks --json"))).unwrap();
+    assert_eq!(listing()["etcd_locks"][0]["waiters"].as_array().unwrap().len(), 5);
+    assert_eq!(listing()["deadlocks"][0][1], json!({ "name": "b", "kind": "etcd" }));
+
+    let refusal = operate(node, &words("force-unlock a --reason stuck"));
+    assert!(String::from_utf8_lossy(&refusal.stderr).contains("--etcd"), "{refusal:?}");
+    done(node, &words("force-unlock a --etcd --reason stuck"));
+    let after = listing();
+    assert_eq!(after["locks"][0]["holders"][0]["owner"], "namesake");
+    assert_eq!(after["etcd_locks"][0]["holder"]["lease"], "0000000000000002");
+    assert!(after["deadlocks"].is_null(), "{after}");
+    assert!(done(node, &words("history a")).contains("forced by oncall: stuck"));
+
+    command(node, "ACL SETUSER other on nopass ~* +@all");
+    let mut other = node.connect();
+    other.ok(&["AUTH", "other", "any"]);
+    other.ok(&["ETCD.LEASE", "REVOKE", "2"]);
+    let audit = done(node, &["audit", "--json"]);
+    for act in ["was taken from lease 0000000000000001", "0000000000000002 default v was revoked"] {
+        assert!(audit.contains(act), "{audit}");
+    }
+}
+
+#[test]
 fn an_operator_finds_and_forces_holders_and_changes_nothing_else() {
     let cluster = builder().nodes(1).start();
     let (node, file) = (cluster.node(1), cluster.directory().join("oncall.credentials"));

@@ -187,7 +187,7 @@ pub(crate) enum Action {
     /// Use or replace the cluster's certificate authority.
     #[command(subcommand)]
     Cert(CertAction),
-    /// Create the users of applications.
+    /// Create, list and remove users, and rotate their passwords.
     #[command(subcommand)]
     User(user::UserAction),
     /// List the administrative acts that are on record, oldest first.
@@ -481,7 +481,7 @@ pub(crate) enum LockAction {
     #[command(after_help = with_exits(help::LOCK, "lock", "The program's status, or 128 plus the \
         signal that ended it. Otherwise:"))]
     Lock(LockRequest),
-    /// List the holders and waiters of locks, and the jobs that are done for their period.
+    /// List the holders and waiters of locks, possible deadlocks, and the jobs that are done.
     Locks {
         /// Only the names that match, such as 'jobs:*'.
         #[arg(default_value = "*")]
@@ -500,6 +500,9 @@ pub(crate) enum LockAction {
     ///
     /// The next waiter gets the lock at once, possibly before the old holder has stopped. Without
     /// --token, a free lock is not an error; --json shows how many holders lost it.
+    ///
+    /// The holder of an etcd lock loses its lease, with all keys of that lease. If a native lock
+    /// and an etcd lock of this name are both held, pass --native or --etcd.
     ForceUnlock {
         /// The name of the lock.
         name: String,
@@ -513,6 +516,12 @@ pub(crate) enum LockAction {
         /// Holders keep the lock.
         #[arg(long, conflicts_with = "token")]
         mark: bool,
+        /// Force only the native lock of this name.
+        #[arg(long)]
+        native: bool,
+        /// Force only the etcd lock or election of this name.
+        #[arg(long, conflicts_with_all = ["native", "mark"])]
+        etcd: bool,
     },
     /// Run a program for `lock`, and kill it when the input ends or its last deadline passes.
     #[command(hide = true)]

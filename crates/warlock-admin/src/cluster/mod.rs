@@ -3,6 +3,7 @@
 pub(crate) mod addresses;
 pub(crate) mod distance;
 pub(crate) mod health;
+pub(crate) mod locks;
 pub(crate) mod login;
 pub(crate) mod operator;
 pub(crate) mod query;

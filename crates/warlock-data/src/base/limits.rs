@@ -400,6 +400,14 @@ pub const LOCK_PAGE_ROWS: usize = 200;
 /// Records that one such page looks at.
 pub const LOCK_PAGE_WORK: u64 = 4000;
 
+/// Limit (locks): Requests and steps that one command looks at to find deadlocks. The field
+/// `deadlock` of the remaining locks is nil.
+pub const LOCK_CHAIN_WORK: u64 = 20_000;
+
+/// Limit (locks): Keys below the name of an etcd lock. `LOCK.SCAN` omits the lock, and `LOCK.QUEUE`
+/// and `LOCK.FORCE` get `-ERR`.
+pub const ETCD_QUEUE_KEYS_MAX: u64 = 100_000;
+
 /// Milliseconds for which the waiters of a run find its mark, also if its period is over.
 pub const MARK_KEPT_MS: u64 = 60_000;
 

@@ -254,6 +254,9 @@ features! {
     LockProtocol since 7,
     /// The state keeps the name of a deleted user who still has a lock or a session.
     DeletedHolders since 7,
+    /// The lock commands list and force etcd locks, and find cycles of waiters. The audit trail has
+    /// each etcd lock that is taken from another user.
+    LockOverview since 7,
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 // The page Cluster: whether it is well, its nodes and links, and what has happened to it.
 
-import { command } from '../lib/api.js';
 import { name, plain } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { ago, count, counted, latency, rate, size } from '../lib/format.js';
@@ -21,7 +20,7 @@ import {
 import { live, sentence } from '../lib/view.js';
 import { cluster, isMember, verdict } from '../shell.js';
 import { promote, remove, snapshot, transfer } from './changes.js';
-import { LONG_WAIT_MS, contended } from './locks.js';
+import { LONG_WAIT_MS, commandWith, contended } from './locks.js';
 import { cutLinks, topology } from './topology.js';
 
 /** @type {Record<string, import('../lib/parts.js').Tone>} */
@@ -73,7 +72,10 @@ export function clusterPage(page) {
 
 /** The locks for which a request has waited longest, if that is long. */
 async function longWaits() {
-  const [, locks] = await command('LOCK.SCAN', 0, 'WITHINFO', 'COUNT', WAITS_SHOWN, 'WAITING');
+  const [, locks] = await commandWith(
+    ['LOCK.SCAN', 0, 'WITHINFO', 'COUNT', WAITS_SHOWN, 'WAITING'],
+    ['WITHCHAIN'],
+  );
   return locks.filter((/** @type {any} */ it) => it.waiters[0]?.age > LONG_WAIT_MS);
 }
 

@@ -1,7 +1,7 @@
 // One lock: its holders, its queue, why it is not free, the way to free it, and its history.
 
-import { Problem, command } from '../lib/api.js';
-import { name, plain, toUrl } from '../lib/bytes.js';
+import { command, readUnlessDenied } from '../lib/api.js';
+import { name, plain } from '../lib/bytes.js';
 import { Invalid, Outdated, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { count, counted, duration } from '../lib/format.js';
@@ -20,29 +20,45 @@ import {
   table,
 } from '../lib/parts.js';
 import { address, live, word } from '../lib/view.js';
-import { cluster } from '../shell.js';
 import { historyOf } from './history.js';
-import { LONG_WAIT_MS, lockLink, userOf } from './locks.js';
+import { LONG_WAIT_MS, ageOf, commandWith, lockAddress, lockLink, userOf } from './locks.js';
 
 /**
  * @typedef {import('./locks.js').Lock} Lock
  * @typedef {import('./locks.js').Request} Request
+ * @typedef {import('./locks.js').Step} Step
  */
 
 const ROWS = 50;
-const CHAIN_MAX = 6;
 
-/** A session with more requests is not searched for the one that waits. */
-const SESSION_REQUESTS_MAX = 200;
+/** LOCK.INFO lists all requests, so a lock with more is not asked for its mark. */
+const MARK_REQUESTS_MAX = 200;
 
-/** @param {import('../lib/view.js').Page} page */
+/** @param {Lock} lock */
+const isFree = (lock) => lock['holder-count'] + lock['waiter-count'] === 0;
+
+/**
+ * An address without a kind shows the native lock, unless only an etcd lock has the name.
+ * @param {import('../lib/view.js').Page} page
+ */
 export function lockPage(page) {
   const lockName = page.subject ?? '';
   const offset = Math.max(0, parseInt(word(page.query.from), 10) || 0);
   const load = async () => {
-    /** @type {Lock} */
-    const lock = await command('LOCK.QUEUE', lockName, 'LIMIT', offset, ROWS);
-    return { lock, chain: offset === 0 ? await follow(lock) : [] };
+    const limit = ['LIMIT', offset, ROWS];
+    /** @type {[Lock, Lock | undefined]} */
+    const [native, etcd] = await Promise.all([
+      commandWith(['LOCK.QUEUE', lockName, ...limit], ['WITHCHAIN']),
+      readUnlessDenied(['LOCK.QUEUE', lockName, 'ETCD', ...limit, 'WITHCHAIN']),
+    ]);
+    const wantsEtcd = word(page.query.kind) === 'etcd';
+    if (etcd && (wantsEtcd || (isFree(native) && !isFree(etcd)))) {
+      return { lock: etcd, namesake: native, mark: undefined };
+    }
+    if (wantsEtcd) return { lock: undefined, namesake: native, mark: undefined };
+    const isShort = native['holder-count'] + native['waiter-count'] <= MARK_REQUESTS_MAX;
+    const info = isShort ? await readUnlessDenied(['LOCK.INFO', lockName]) : undefined;
+    return { lock: native, namesake: etcd, mark: info?.mark };
   };
   return [
     heading(
@@ -50,61 +66,55 @@ export function lockPage(page) {
       link('#/locks', 'All locks'),
       h('a.button', { href: address('live', undefined, { q: lockName }) }, 'Watch changes'),
     ),
-    live(page, { load, every: 600, render: ({ lock, chain }) => render(lock, chain, offset) }),
+    live(page, {
+      load,
+      every: 600,
+      render: ({ lock, namesake, mark }) => [
+        h('div.stack.trouble', { 'data-key': 'notes' }, namesakeNotice(namesake), markNotice(mark)),
+        ...render(lock, offset),
+      ],
+    }),
     historyOf(page, lockName),
   ];
 }
 
-/**
- * The lock, the one for which the session of its first holder waits, and so on. The last one is an
- * earlier one again if they wait in a circle.
- * @param {Lock} lock
- */
-async function follow(lock) {
-  const chain = [lock];
-  while (chain.length < CHAIN_MAX && !isCircle(chain)) {
-    const session = chain[chain.length - 1].holders[0]?.session;
-    const awaited = session ? await awaitedBy(session) : undefined;
-    if (awaited === undefined) break;
-    chain.push(await command('LOCK.QUEUE', awaited, 'LIMIT', 0, 1));
+/** @param {Lock | undefined} other The lock of the other kind that has the same name. */
+const namesakeNotice = (other) =>
+  other &&
+  !isFree(other) &&
+  notice('info', `${other.kind === 'etcd' ? 'An etcd' : 'A native'} lock has the same name`, [
+    'It is a different lock: ',
+    lockLink(other),
+  ]);
+
+/** @param {{owner: string, age: number, ttl: number} | undefined} mark */
+const markNotice = (mark) =>
+  mark &&
+  notice('info', 'Its job is done for this period', [
+    name(mark.owner),
+    ` began the run ${duration(mark.age)} ago. The job can run again in ${duration(mark.ttl)}.`,
+  ]);
+
+/** @param {Lock | undefined} lock @param {number} offset */
+function render(lock, offset) {
+  if (!lock || isFree(lock)) {
+    const [title, hint] = lock
+      ? ['This lock is free', 'Nobody holds it, and nobody waits.']
+      : ['You may not see this etcd lock', 'That needs +etcd.lease_ro, and the right to its keys.'];
+    return [h('div.card', { 'data-key': 'free' }, empty(title, hint))];
   }
-  return chain;
-}
-
-/** The name of a lock for which a session waits. @param {number} id */
-async function awaitedBy(id) {
-  try {
-    const [, [session]] = await command('SESSION.SCAN', id, 'COUNT', 1, 'WITHINFO');
-    const total = session?.id === id ? session['lock-count'] : 0;
-    const waits = (/** @type {Request} */ it) => it.token === null;
-    if (total <= (session?.locks.length ?? 0) || total > SESSION_REQUESTS_MAX) {
-      return total > 0 ? session.locks.find(waits)?.['first-name'] : undefined;
-    }
-    return (await command('SESSION.INFO', id)).locks.find(waits)?.names[0];
-  } catch (error) {
-    if (error instanceof Problem && [403, 404].includes(error.status)) return undefined;
-    throw error;
-  }
-}
-
-/** @param {Lock[]} chain */
-const isCircle = (chain) => new Set(chain.map((it) => toUrl(it.name))).size < chain.length;
-
-/** @param {Lock} lock @param {Lock[]} chain @param {number} offset */
-function render(lock, chain, offset) {
   const [holders, waiters] = [lock['holder-count'], lock['waiter-count']];
-  if (holders + waiters === 0) {
-    const [title, hint] = cluster.overview?.locks?.etcd_held
-      ? ['No native client holds it', 'If an etcd client does, it comes first in the history.']
-      : ['This lock is free', 'Nobody holds it, and nobody waits.'];
-    return h('div.card', null, empty(title, hint));
-  }
-  const at = (/** @type {number} */ from) => address('locks', lock.name, { from });
+  const chain = offset === 0 ? (lock.chain ?? []) : [];
+  const at = (/** @type {number} */ from) => lockAddress(lock, from);
   const hasMore = Math.max(holders, waiters) > offset + ROWS;
   return [
     h('div.trouble', { 'data-key': 'why' }, offset === 0 && diagnosis(lock, chain)),
     chain.length > 1 &&
-      h('div', { 'data-key': 'chain' }, card('Who waits for whom', null, picture(chain))),
+      h(
+        'div',
+        { 'data-key': 'chain' },
+        card('Who waits for whom', null, picture(lock.deadlock ? [...chain, chain[0]] : chain)),
+      ),
     h(
       'div',
       { 'data-key': 'holders' },
@@ -130,23 +140,24 @@ function render(lock, chain, offset) {
 /** @param {Request | undefined} request */
 function mode(request) {
   if (!request) return null;
+  if (request.lease) return 'etcd lock';
   if (request.permits === null) return 'shared';
   return request.permits === 1
     ? 'exclusive'
     : `semaphore with ${counted(request.permits, 'permit')}`;
 }
 
-/** Says in words why the waiters wait. @param {Lock} lock @param {Lock[]} chain */
+/** Says in words why the waiters wait. @param {Lock} lock @param {Step[]} chain */
 function diagnosis(lock, chain) {
   const [holder, first, last] = [lock.holders[0], lock.waiters[0], chain[chain.length - 1]];
   if (!holder || !first) return null;
   const tone = first.age > LONG_WAIT_MS ? 'warn' : 'info';
   const waiters = counted(lock['waiter-count'], 'request');
-  const title = `${waiters} waiting, the first for ${duration(first.age)}`;
-  if (isCircle(chain)) {
+  const title = `${waiters} waiting, the first for ${ageOf(first)}`;
+  if (lock.deadlock) {
     return notice(
       'bad',
-      'Deadlock',
+      'Possible deadlock',
       'The holders below wait for each other. Unless one gives up, force one of their locks.',
     );
   }
@@ -165,12 +176,12 @@ function diagnosis(lock, chain) {
       : 'It may keep the lock for as long as its process renews its session.';
   return notice(tone, title, [
     name(holder.owner),
-    ` has held the lock for ${duration(holder.age)}. `,
+    ` has held the lock for ${ageOf(holder)}. `,
     `${end} If the holder hangs, force it to release.`,
   ]);
 }
 
-/** @param {Lock[]} chain */
+/** @param {Step[]} chain */
 function picture(chain) {
   return h(
     'ol.chain',
@@ -184,7 +195,7 @@ function picture(chain) {
           'div.box',
           null,
           h('span', null, icon('locks'), lockLink(lock)),
-          h('small', null, lock.holders[0] ? ['held by ', name(lock.holders[0].owner)] : 'free'),
+          h('small', null, lock.holder === null ? 'free' : ['held by ', name(lock.holder)]),
         ),
       ),
     ),
@@ -211,7 +222,7 @@ function holderTable(lock) {
           ? badge('plain', 'waits for other locks')
           : h('span.name', null, holder.token),
         sessionOf(holder),
-        duration(holder.age),
+        ageOf(holder),
         duration(holder.ttl ?? 0),
         holder.token !== null &&
           button('Force release', () => force(lock, holder), {
@@ -236,7 +247,7 @@ function queueTable(lock, offset) {
         userOf(waiter),
         sessionOf(waiter),
         mode(waiter),
-        duration(waiter.age),
+        ageOf(waiter),
       ],
     })),
   );
@@ -247,22 +258,27 @@ function queueTable(lock, offset) {
  * @param {Lock} lock
  * @param {Request} holder
  */
-const force = (lock, holder) =>
+export const force = (lock, holder) =>
   act({
-    title: ['Force ', name(lock.name)],
+    title: [holder.lease ? 'Force the etcd lock ' : 'Force ', name(lock.name)],
     verb: 'Force release',
     async plan() {
       const token = holder.token ?? 0;
       const others = Reflect.get(holder, 'name-count') - 1;
-      await command('LOCK.CHECK', lock.name, token);
+      const kind = holder.lease ? ['ETCD'] : [];
+      if (!holder.lease) await command('LOCK.CHECK', lock.name, token);
       /** @type {Lock} */
-      const now = await command('LOCK.QUEUE', lock.name, 'LIMIT', 0, 1);
+      const now = await command('LOCK.QUEUE', lock.name, ...kind, 'LIMIT', 0, 1);
+      if (holder.lease && now.holders[0]?.token !== token) {
+        throw new Outdated('The lock has changed hands.');
+      }
       const [[next], staying] = [now.waiters, now['holder-count'] - 1];
       return {
         effect: [
           facts([
             ['Loses it', [name(holder.owner), ` with token ${token}`]],
             others > 0 && ['Also loses', `${counted(others, 'other lock')} of the same token`],
+            Boolean(holder.lease) && ['Also loses', 'its lease, with all keys of that lease'],
             staying > 0 && ['Still held by', counted(staying, 'other holder')],
             ['Next in line', next ? name(next.owner) : 'nobody'],
           ]),
@@ -276,7 +292,7 @@ const force = (lock, holder) =>
         fields: [{ name: 'reason', label: 'Reason', hint: 'Required. Every node logs it.' }],
         async run({ reason }) {
           if (!reason.trim()) throw new Invalid('Give a reason.');
-          await command('LOCK.FORCE', lock.name, reason, 'TOKEN', token).catch((error) => {
+          await command('LOCK.FORCE', lock.name, reason, ...kind, 'TOKEN', token).catch((error) => {
             if (error.code !== 'FENCED') throw error;
             throw new Outdated(`Nothing was forced: ${error.message}`);
           });

@@ -1,6 +1,6 @@
 // The page Locks: those with the longest waits, and all others.
 
-import { command, readUnlessDenied } from '../lib/api.js';
+import { Problem, command } from '../lib/api.js';
 import { name, patternOf, toUrl } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { count, counted, duration } from '../lib/format.js';
@@ -31,8 +31,11 @@ import { losses } from './history.js';
  * @property {number | null} session
  * @property {number} age
  * @property {number | null} ttl
- * @typedef {{name: import('../lib/bytes.js').Text, holders: Request[], waiters: Request[],
- *   'holder-count': number, 'waiter-count': number}} Lock
+ * @property {string} [lease] That of an etcd client, whose age is the age of this lease.
+ * @typedef {{name: import('../lib/bytes.js').Text, kind?: 'native' | 'etcd'}} LockId
+ * @typedef {LockId & {holder: string | null}} Step A lock in a chain of waits.
+ * @typedef {LockId & {holders: Request[], waiters: Request[], 'holder-count': number,
+ *   'waiter-count': number, deadlock?: number | null, chain?: Step[]}} Lock
  */
 
 const ROWS = 40;
@@ -41,17 +44,30 @@ const ROWS = 40;
 export const LONG_WAIT_MS = 30_000;
 
 /**
+ * Sends a command with more options, or without them while an upgrade has not put them into force.
+ * @param {Parameters<typeof command>} words
+ * @param {string[]} options
+ */
+export const commandWith = (words, options) =>
+  command(...words, ...options).catch((error) => {
+    if (error instanceof Problem && /syntax error/.test(error.message)) return command(...words);
+    throw error;
+  });
+
+/**
  * Reads pages of a scan until it has enough rows, or has sent `most` requests.
  * @param {string} scan LOCK.SCAN or SESSION.SCAN.
  * @param {string} cursor
  * @param {string[]} options
  * @param {number} most
+ * @param {string[]} extras Options that an older cluster lacks.
  */
-export async function gather(scan, cursor, options, most) {
+export async function gather(scan, cursor, options, most, extras = []) {
   const rows = [];
   let requests = 0;
   do {
-    const page = await command(scan, cursor, 'WITHINFO', 'COUNT', ROWS - rows.length, ...options);
+    const words = [scan, cursor, 'WITHINFO', 'COUNT', ROWS - rows.length, ...options];
+    const page = await commandWith(words, extras);
     cursor = page[0];
     rows.push(...page[1]);
     requests += 1;
@@ -71,7 +87,7 @@ export function locksPage(page) {
   const loadAll = async () => {
     // A search that had to look at many locks is repeated less often.
     if (!all || performance.now() >= due) {
-      all = await gather('LOCK.SCAN', from || '0', match, 100);
+      all = await gather('LOCK.SCAN', from || '0', match, 100, ['WITHETCD']);
       due = performance.now() + (all.requests - 1) * 500;
     }
     return all;
@@ -84,7 +100,8 @@ export function locksPage(page) {
     ),
     live(page, {
       every: 600,
-      load: () => gather('LOCK.SCAN', waitsFrom || '0', ['WAITING', ...match], 4),
+      load: () =>
+        gather('LOCK.SCAN', waitsFrom || '0', ['WAITING', ...match], 4, ['WITHETCD', 'WITHCHAIN']),
       render: ({ rows, next }) => [
         totals(),
         card(
@@ -115,54 +132,8 @@ export function locksPage(page) {
           ),
       },
     ),
-    live(
-      { ...page, noteFresh() {} },
-      { every: 2000, load: () => loadEtcd(filter), render: ofEtcd },
-    ),
     losses(page, filter.replace(/\*$/, '')),
   ];
-}
-
-/**
- * A name and its contenders, the holder first: lease, revision, milliseconds to live, and owner.
- * @typedef {[import('../lib/bytes.js').Text, [string, number, number, string][]]} EtcdLock
- */
-
-/**
- * @param {string} filter
- * @returns {Promise<EtcdLock[] | undefined>} Undefined if the user may not see them.
- */
-async function loadEtcd(filter) {
-  if (!cluster.overview?.etcd?.leases) return [];
-  const pattern = filter ? patternOf(filter) : '*';
-  return readUnlessDenied(['ETCD.LEASE_RO', 'LOCKS', pattern, 'COUNT', ROWS + 1, 'WITHOWNERS']);
-}
-
-/** @param {EtcdLock[] | undefined} locks */
-function ofEtcd(locks) {
-  const title = 'Locks and elections of etcd';
-  if (!locks) return card(title, null, empty('You may not see them', 'They need +etcd.lease_ro.'));
-  const rows = locks
-    .slice(0, ROWS)
-    .map(([lock, [[, revision, ttl, owner], ...waiters]]) => ({
-      key: toUrl(lock),
-      cells: [
-        link(address('locks', lock), name(lock)),
-        name(owner),
-        count(revision),
-        duration(ttl),
-        waiters.length > 0 ? counted(waiters.length, 'waiter') : muted('none'),
-      ],
-    }));
-  return (
-    rows.length > 0 &&
-    card(
-      title,
-      null,
-      table(['Lock', 'Holder', '>Revision', '>TTL', '>Queue'], rows),
-      locks.length > ROWS && pager('There are more. Filter by name to find them.', []),
-    )
-  );
 }
 
 /** @param {string} filter @param {string | null} next */
@@ -175,7 +146,7 @@ function none(filter, next) {
       '.',
     ]);
   }
-  return empty(cluster.overview?.etcd?.leases ? 'No native lock is held' : 'No lock is held', [
+  return empty('No lock is held', [
     'Take one with ',
     h('code', null, 'LOCK.ACQUIRE name owner PX 60000'),
     '. Locks made with SET NX are ',
@@ -206,8 +177,25 @@ function totals() {
   );
 }
 
+/** @param {LockId} lock @param {number} [from] The place at which its queue begins. */
+export const lockAddress = (lock, from = 0) =>
+  address('locks', lock.name, { kind: lock.kind === 'etcd' ? 'etcd' : '', from });
+
+/** @param {LockId} lock */
+export const lockLink = (lock) =>
+  h(
+    'span',
+    null,
+    link(lockAddress(lock), name(lock.name)),
+    lock.kind === 'etcd' && [' ', badge('plain', 'etcd')],
+  );
+
+/** For how long a request has held or waited. @param {Request | undefined} request */
+export const ageOf = (request) =>
+  `${request?.lease ? '\u2264 ' : ''}${duration(request?.age ?? 0)}`;
+
 /** @param {Lock} lock */
-export const lockLink = (lock) => link(address('locks', lock.name), name(lock.name));
+const keyOf = (lock) => `${toUrl(lock.name)} ${lock.kind}`;
 
 /** @param {Request} request */
 export const userOf = ({ user }) => (user === null ? muted('(deleted)') : name(user));
@@ -224,30 +212,23 @@ function holder(lock) {
 
 /** @param {Lock[]} locks */
 export function contended(locks) {
-  /** Another of these locks for which a holder of `lock` waits. @param {Lock} lock */
-  const cause = (lock) =>
-    locks.find(
-      (other) =>
-        other !== lock &&
-        other.waiters.some(
-          (waiter) =>
-            waiter.session !== null && lock.holders.some((it) => it.session === waiter.session),
-        ),
-    );
   const titles = ['Lock', 'Holder', '>Held for', '>Waiters', '>Longest wait', 'Holder waits for'];
   return table(
     titles,
     locks.map((lock) => {
-      const [waited, blocker] = [lock.waiters[0]?.age ?? 0, cause(lock)];
+      const [waited, blocker] = [ageOf(lock.waiters[0]), lock.chain?.[1]];
       return {
-        key: toUrl(lock.name),
+        key: keyOf(lock),
         cells: [
           lockLink(lock),
           holder(lock),
-          duration(lock.holders[0]?.age ?? 0),
+          ageOf(lock.holders[0]),
           count(lock['waiter-count']),
-          waited > LONG_WAIT_MS ? badge('warn', duration(waited)) : duration(waited),
-          blocker && lockLink(blocker),
+          lock.waiters[0]?.age > LONG_WAIT_MS ? badge('warn', waited) : waited,
+          blocker && [
+            lockLink(blocker),
+            lock.deadlock === 1 && [' ', badge('bad', 'possible deadlock')],
+          ],
         ],
       };
     }),
@@ -257,11 +238,11 @@ export function contended(locks) {
 /** @param {Lock[]} locks */
 function held(locks) {
   const rows = locks.map((lock) => ({
-    key: toUrl(lock.name),
+    key: keyOf(lock),
     cells: [
       lockLink(lock),
       holder(lock),
-      duration(lock.holders[0]?.age ?? 0),
+      ageOf(lock.holders[0]),
       duration(lock.holders[0]?.ttl ?? 0),
       lock['waiter-count'] > 0 ? counted(lock['waiter-count'], 'waiter') : muted('none'),
     ],

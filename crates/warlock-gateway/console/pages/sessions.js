@@ -1,6 +1,6 @@
 // The page Sessions: the processes that keep locks and keys alive.
 
-import { command } from '../lib/api.js';
+import { command, readUnlessDenied } from '../lib/api.js';
 import { name } from '../lib/bytes.js';
 import { Outdated, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
@@ -19,6 +19,7 @@ import {
 } from '../lib/parts.js';
 import { address, live, word } from '../lib/view.js';
 import { cluster } from '../shell.js';
+import { force } from './lock.js';
 import { gather, pages, userOf } from './locks.js';
 
 /** @type {[string, string]} */
@@ -112,10 +113,41 @@ function sessions(all) {
           h('progress', { value: session.ttl, max: session.timeout, 'aria-hidden': 'true' }),
         ),
         locksOf(session),
-        button('Close', () => close(session.id), { label: `Close session ${session.id}` }),
+        button('Close', () => end(session), { label: `Close session ${session.id}` }),
       ],
     })),
   );
+}
+
+/**
+ * The first etcd lock that a session holds, if it is a lease.
+ * @param {any} session
+ * @returns {Promise<import('./locks.js').Lock | undefined>}
+ */
+async function etcdLockOf(session) {
+  const [, digits] = /^etcd lease ([\da-f]{16})$/.exec(word(session.name)) ?? [];
+  if (!digits) return undefined;
+  const lease = BigInt(`0x${digits}`);
+  const found = await readUnlessDenied([
+    'ETCD.LEASE_RO',
+    'TTL',
+    `${BigInt.asIntN(64, lease)}`,
+    'KEYS',
+  ]);
+  for (const key of found?.[0] ?? []) {
+    const [, lockName, suffix] = /^(.*)\/([\da-f]+)$/s.exec(word(key)) ?? [];
+    if (!suffix || BigInt(`0x${suffix}`) !== lease) continue;
+    const lock = await readUnlessDenied(['LOCK.QUEUE', lockName, 'ETCD', 'LIMIT', 0, 1]);
+    if (lock?.holders[0]?.session === session.id) return lock;
+  }
+  return undefined;
+}
+
+/** Closing the lease of a holder forces its lock, with a reason. @param {any} session */
+async function end(session) {
+  // The dialog of `close` reports a cluster that does not answer.
+  const lock = await etcdLockOf(session).catch(() => undefined);
+  return lock ? force(lock, lock.holders[0]) : close(session.id);
 }
 
 /** @param {number} id */

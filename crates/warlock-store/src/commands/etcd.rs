@@ -8,6 +8,7 @@ use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_keyspace::features::etcd::request::Operation;
 use warlock_keyspace::features::etcd::{self, Space, Version, import, leases, transaction};
+use warlock_keyspace::keyspace::events::Event;
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 
 use super::etcd_syntax::{has_verb, puts_nothing};
@@ -112,13 +113,34 @@ fn lease(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
         }
         3 if args.takes("REVOKE") => {
             let may_force = may_force(step, host);
-            leases::revoke(step.scope, id, may_force).map(|()| [id, 0])?
+            let audited = describe_revocation(step, id)?;
+            leases::revoke(step.scope, id, may_force)?;
+            if let Some(line) = audited {
+                step.scope.state_mut().events.push(Event::Audited("ETCD.LEASE", line));
+            }
+            [id, 0]
         }
         _ => return Err(SYNTAX),
     };
     let revision = Space::of(step.scope)?.revision();
     step.reply.array(3);
     [id, ttl, revision].into_iter().try_for_each(|number| step.reply_integer(number))
+}
+
+/// The line for the audit trail, if the lease is that of another user and contends for a lock.
+fn describe_revocation(step: &mut Step<'_, '_, '_>, id: i64) -> Outcome<Option<String>> {
+    if !step.scope.shared.has(Feature::LockOverview) {
+        return Ok(None);
+    }
+    let (space, (access, user)) = (Space::of(step.scope)?, step.scope.asker());
+    let session = leases::session(step.scope, &space, id)?;
+    let foreign = session.filter(|it| it.user.tenant() != user.tenant());
+    Ok(foreign.and_then(|session| {
+        let contender = space.contenders_of(id).flatten().next()?;
+        let (name, owner) = (contender.name, space.owner_of(&contender, session.user, &access));
+        let [name, owner] = [name, owner.as_bytes()].map(<[u8]>::escape_ascii);
+        Some(format!("{owner} was revoked, and has left the etcd lock \"{name}\""))
+    }))
 }
 
 /// Whether the user could force every lock and delete every key that a lease may hold.

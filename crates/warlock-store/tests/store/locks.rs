@@ -6,6 +6,7 @@ mod delays;
 mod grant_values;
 mod marks;
 mod once;
+mod overview;
 mod pages;
 mod streams;
 mod sweeps;

@@ -6,6 +6,7 @@ use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
 use warlock_resp::text::decode;
 
+use crate::cluster::locks::{Lock, Request};
 use crate::cluster::query::describe;
 use crate::cluster::status::Status;
 use crate::output::Output;
@@ -29,6 +30,19 @@ pub(super) struct Contender {
     pub(super) owner: String,
 }
 
+impl EtcdLock {
+    /// That of a row of the server's list, unless it is free.
+    pub(super) fn of(lock: Lock) -> Option<Self> {
+        let contender = |Request { contender, ttl_ms, owner, .. }| {
+            let (lease, revision) = contender?;
+            Some(Contender { lease, revision, ttl_ms: ttl_ms?, owner })
+        };
+        let mut queue = lock.holders.into_iter().chain(lock.waiters).filter_map(contender);
+        Some(Self { name: decode(&lock.id.name), holder: queue.next()?, waiters: queue.collect() })
+    }
+}
+
+/// Lists them as a cluster does before feature version 7.
 pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
     let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern, "WITHOWNERS"]);
     let locks: Vec<Value> = client.query(&command).await?;
@@ -43,14 +57,20 @@ pub(super) async fn visible(
 ) -> Result<Vec<EtcdLock>, Failure> {
     match locks(client, pattern).await {
         Err(failure) if failure.code == ErrorCode::NoPerm => {
-            if has_leases(client).await == Some(true) {
-                let text =
-                    "this user may not see the locks of etcd clients: it needs +etcd.lease_ro";
-                output.remark(&format!("note: {text}"), &json!({ "note": text }));
-            }
+            note_if_hidden(client, output).await;
             Ok(Vec::new())
         }
         result => result,
+    }
+}
+
+/// Tells a user without the right to etcd keys that a listing may be incomplete.
+pub(super) async fn note_if_hidden(client: &Client, output: &Output) {
+    let trial = client.call(&Command::new("ETCD.LEASE_RO").args(["TTL", "0"])).await;
+    let is_denied = trial.is_err_and(|it| Failure::from(it).code == ErrorCode::NoPerm);
+    if is_denied && has_leases(client).await == Some(true) {
+        let text = "this user may not see the locks of etcd clients: it needs +etcd.lease_ro";
+        output.remark(&format!("note: {text}"), &json!({ "note": text }));
     }
 }
 

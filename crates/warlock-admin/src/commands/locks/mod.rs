@@ -3,10 +3,12 @@
 mod channel;
 mod etcd;
 mod family;
+mod force;
 mod history;
 mod hold;
 mod holder;
 mod legacy;
+mod listing;
 mod marks;
 mod program;
 mod run;
@@ -17,15 +19,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use serde_json::json;
-use warlock_client::{Claim, Client, Command, LockInfo, SessionInfo};
-use warlock_errors::{AdminExit, ErrorCode};
+use warlock_client::{Claim, Client, LockInfo, SessionInfo};
 use warlock_resp::text::decode;
 
-use self::etcd::EtcdLock;
+use self::listing::Listing;
 use crate::cli::LockAction;
+use crate::cluster::locks::{Kind, describe_deadlock};
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
-use crate::output::{Output, counted, render, render_by_first};
+use crate::output::{Output, render, render_by_first};
 
 pub(super) async fn run(
     action: &LockAction,
@@ -42,9 +44,8 @@ pub(super) async fn run(
         }
         LockAction::Locks { pattern } => {
             let client = ready_node(client).await?;
-            let native = client.locks(pattern).await?;
-            let marked = marks::list(&client, pattern).await?;
-            show_locks(&native, &marked, &etcd::visible(&client, pattern, output).await?, output);
+            let listing = Listing::of(&client, pattern, output).await?;
+            show_locks(&listing, &marks::list(&client, pattern).await?, output);
         }
         LockAction::History(request) => {
             history::run(request, &ready_node(client).await?, output).await?;
@@ -53,59 +54,17 @@ pub(super) async fn run(
         LockAction::ForceUnlock { name, reason, mark: true, .. } => {
             marks::clear(&ready_node(client).await?, name, reason, output).await?;
         }
-        LockAction::ForceUnlock { name, reason, token, mark: false } => {
+        LockAction::ForceUnlock { name, reason, token, mark: false, native, etcd } => {
+            let kind = etcd.then_some(Kind::Etcd).or(native.then_some(Kind::Native));
             let client = ready_node(client).await?;
-            let forced = match token {
-                None => client.force(name, reason).await?,
-                Some(token) => force_token(&client, name, reason, *token).await?,
-            };
-            let remaining = if forced == 0 { etcd_lock_left(&client, name).await } else { None };
-            let text = match (&remaining, forced) {
-                (Some(what), _) => format!("no native lock was held, but {what}"),
-                (None, 0) => {
-                    "the lock was not held: list the names with `warlock-admin locks`".into()
-                }
-                (None, _) => format!("taken from {}", counted(forced as u64, "holder")),
-            };
-            output.show(&json!({ "forced": forced }), &format!("{text}\n"));
-            if remaining.is_some() {
-                return Ok(AdminExit::LeftOut.code().into());
-            }
+            return force::force(&client, (name, kind), (reason, *token), output).await;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Describes a lock of etcd clients that `force-unlock` may have left. `locks` lists those too.
-async fn etcd_lock_left(client: &Client, name: &str) -> Option<String> {
-    match etcd::locks(client, &name.replace(['*', '[', '\\'], "?")).await {
-        Ok(similar) => similar.iter().find(|it| it.name == name).map(|lock| {
-            let lease = &lock.holder.lease;
-            format!("an etcd client holds it: an administrator can `etcdctl lease revoke {lease}`")
-        }),
-        Err(failure) => {
-            let why = failure.message;
-            (etcd::has_leases(client).await != Some(false))
-                .then(|| format!("an etcd client may hold one that this user cannot see: {why}"))
-        }
-    }
-}
-
-async fn force_token(
-    client: &Client,
-    name: &str,
-    reason: &str,
-    token: u64,
-) -> Result<usize, Failure> {
-    const ADVICE: &str = "Nothing was forced. Look at the lock again with `warlock-admin locks`.";
-    let command = Command::new("LOCK.FORCE").args([name, reason, "TOKEN", &token.to_string()]);
-    client.query(&command).await.map_err(|error| match Failure::from(error) {
-        failure if failure.code == ErrorCode::Fenced => failure.advise(ADVICE),
-        failure => failure,
-    })
-}
-
-fn show_locks(locks: &[LockInfo], marked: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
+fn show_locks(listing: &Listing, marked: &[LockInfo], output: &Output) {
+    let Listing { native: locks, etcd: of_etcd, deadlocks } = listing;
     if output.json {
         let object = |lock: &LockInfo| {
             let (holders, waiters) = (objects(&lock.holders), objects(&lock.waiters));
@@ -115,6 +74,9 @@ fn show_locks(locks: &[LockInfo], marked: &[LockInfo], of_etcd: &[EtcdLock], out
         let mut all = json!({ "locks": Vec::from_iter(locks.iter().map(object)) });
         if !of_etcd.is_empty() {
             all["etcd_locks"] = json!(of_etcd);
+        }
+        if !deadlocks.is_empty() {
+            all["deadlocks"] = json!(deadlocks);
         }
         if !marked.is_empty() {
             all["marks"] = marked.iter().filter_map(marks::object).collect();
@@ -154,6 +116,9 @@ fn show_locks(locks: &[LockInfo], marked: &[LockInfo], of_etcd: &[EtcdLock], out
     }
     marked.iter().filter_map(marks::row).for_each(|row| table.add_row(row));
     output.print_text(&render_by_first(&table, &["TTL", "MODE"]));
+    for cycle in deadlocks {
+        output.print_text(&format!("{}\n", describe_deadlock(cycle)));
+    }
 }
 
 fn show_sessions(sessions: &[SessionInfo], output: &Output) {

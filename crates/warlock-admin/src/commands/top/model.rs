@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use warlock_node::statistics::report::Report;
 
 use super::poll::{Answer, Update};
 use crate::cluster::health::{Health, Survey};
+use crate::cluster::locks::Lock;
 use crate::cluster::status::Status;
-use crate::output::reply::json_bytes;
 
 /// An older answer is not shown.
 const FRESH: Duration = Duration::from_millis(2500);
@@ -62,27 +62,6 @@ pub(super) struct LockTotals {
     pub(super) etcd_waiting: u64,
 }
 
-/// A lock with the first of its holders and waiters.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct Lock {
-    #[serde(serialize_with = "text_or_hex")]
-    pub(super) name: Vec<u8>,
-    pub(super) holder_count: u64,
-    pub(super) waiter_count: u64,
-    pub(super) holders: Vec<Request>,
-    pub(super) waiters: Vec<Request>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct Request {
-    pub(super) owner: String,
-    pub(super) user: Option<String>,
-    pub(super) token: Option<u64>,
-    pub(super) session: Option<u64>,
-    pub(super) age_ms: u64,
-    pub(super) ttl_ms: Option<u64>,
-}
-
 #[derive(Debug, Serialize)]
 pub(super) struct CommandRate {
     pub(super) name: String,
@@ -102,12 +81,6 @@ pub(super) struct Model {
     locks: Option<Result<Vec<Lock>, String>>,
     /// The node whose view is shown. It changes only if it has to, so that the events stay.
     shown: Option<u16>,
-}
-
-impl Lock {
-    pub(super) fn longest_wait_ms(&self) -> u64 {
-        self.waiters.first().map_or(0, |it| it.age_ms)
-    }
 }
 
 impl Model {
@@ -221,8 +194,4 @@ fn busiest(answers: &[&Answer]) -> Vec<CommandRate> {
     rates.sort_by(|one, other| other.per_second.total_cmp(&one.per_second));
     rates.truncate(COMMANDS_MAX);
     rates
-}
-
-fn text_or_hex<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    json_bytes(bytes).serialize(serializer)
 }

@@ -7,12 +7,13 @@ use serde::Deserialize;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
-use warlock_client::{Client, Command, FromValue, Options, Value};
+use warlock_client::{Client, Command, Error, FromValue, Options};
 use warlock_errors::ErrorCode;
 use warlock_node::statistics::report::Report;
 
-use super::model::{Event, Lock, LockTotals, Model, Request};
+use super::model::{Event, LockTotals, Model};
 use crate::cluster::distance::Distance;
+use crate::cluster::locks::{BOTH_KINDS, Lock, LockId, lacks_option};
 use crate::cluster::query::{describe, parse, warlock};
 use crate::output::failure::Failure;
 
@@ -60,7 +61,7 @@ pub(super) struct Question {
     /// A part of their names.
     pub(super) filter: String,
     /// The one whose queue is shown.
-    pub(super) open: Option<Vec<u8>>,
+    pub(super) open: Option<LockId>,
 }
 
 #[derive(Debug)]
@@ -173,7 +174,7 @@ async fn poll_locks(
 ) {
     loop {
         let (began, question) = (Instant::now(), asked.borrow_and_update().clone());
-        let locks = locks(&client, &question).await.map_err(|failure| {
+        let locks = locks(&client, &question).await.map_err(Failure::from).map_err(|failure| {
             let is_late = failure.code == ErrorCode::Unknown;
             if is_late { "no reply in time".to_owned() } else { failure.message }
         });
@@ -189,21 +190,18 @@ async fn poll_locks(
     }
 }
 
-async fn locks(client: &Client, question: &Question) -> Result<Vec<Lock>, Failure> {
-    let patience = Distance::of(client).extend(ANSWER_MAX);
-    let unexpected = || Failure::unexpected("LOCK.SCAN");
-    if let Some(name) = &question.open {
-        let reply = client.call_within(&Command::new("LOCK.QUEUE").arg(name), patience).await?;
-        return Ok(vec![lock(reply).ok_or_else(unexpected)?]);
+async fn locks(client: &Client, question: &Question) -> Result<Vec<Lock>, Error> {
+    if let Some(id) = &question.open {
+        return Ok(vec![ask(client, id.queue(), &["WITHCHAIN"]).await?]);
     }
     let escaped: String = question.filter.chars().flat_map(|it| ['\\', it]).collect();
     let (pattern, count) = (format!("*{escaped}*"), LOCKS_MAX.to_string());
     let (mut cursor, mut all) = ("0".to_owned(), Vec::new());
     for _ in 0..PAGES_MAX {
         let words = [&cursor, "WAITING", "WITHINFO", "MATCH", &pattern, "COUNT", &count];
-        let reply = client.call_within(&Command::new("LOCK.SCAN").args(words), patience).await?;
-        let (next, rows) = <(String, Vec<Value>)>::from_value(reply).map_err(|_| unexpected())?;
-        all.extend(rows.into_iter().map(lock).collect::<Option<Vec<_>>>().ok_or_else(unexpected)?);
+        let (next, rows): (String, Vec<Lock>) =
+            ask(client, Command::new("LOCK.SCAN").args(words), &BOTH_KINDS).await?;
+        all.extend(rows);
         if next == "0" || all.len() >= LOCKS_MAX {
             break;
         }
@@ -213,37 +211,15 @@ async fn locks(client: &Client, question: &Question) -> Result<Vec<Lock>, Failur
     Ok(all)
 }
 
-/// The fields of a map in a reply.
-struct Fields(BTreeMap<String, Value>);
-
-impl Fields {
-    fn of(value: Value) -> Option<Self> {
-        FromValue::from_value(value).ok().map(Self)
-    }
-
-    fn take<T: FromValue>(&mut self, name: &str) -> Option<T> {
-        T::from_value(self.0.remove(name)?).ok()
-    }
-}
-
-fn lock(value: Value) -> Option<Lock> {
-    let mut fields = Fields::of(value)?;
-    let mut requests = |name| -> Option<Vec<Request>> {
-        fields.take::<Vec<Value>>(name)?.into_iter().map(request).collect()
-    };
-    let (holders, waiters) = (requests("holders")?, requests("waiters")?);
-    let (holder_count, waiter_count) = (fields.take("holder-count")?, fields.take("waiter-count")?);
-    Some(Lock { name: fields.take("name")?, holder_count, waiter_count, holders, waiters })
-}
-
-fn request(value: Value) -> Option<Request> {
-    let mut fields = Fields::of(value)?;
-    Some(Request {
-        owner: fields.take("owner")?,
-        user: fields.take("user")?,
-        token: fields.take("token")?,
-        session: fields.take("session")?,
-        age_ms: fields.take("age")?,
-        ttl_ms: fields.take("ttl")?,
+/// Sends a command with `options`, or without them to a cluster that lacks them.
+async fn ask<T: FromValue>(
+    client: &Client,
+    command: Command,
+    options: &[&str],
+) -> Result<T, Error> {
+    let patience = Distance::of(client).extend(ANSWER_MAX);
+    T::from_value(match client.call_within(&command.clone().args(options), patience).await {
+        Err(error) if lacks_option(&error) => client.call_within(&command, patience).await?,
+        reply => reply?,
     })
 }

@@ -12,15 +12,19 @@ use warlock_node::statistics::history::Percentiles;
 use warlock_resp::text::escape;
 
 use super::cells::{micros, rate, span, table};
-use super::model::{Lock, NodeRow, Request, Sample};
+use super::model::{NodeRow, Sample};
 use super::poll::LOCKS_MAX;
 use super::selection::{Order, Selection};
 use crate::cluster::health::Health;
+use crate::cluster::locks::{Lock, Request, deadlocks, describe_deadlock};
 use crate::output::{bytes, counted};
 
 /// Rows of commands and of events on a small screen. A screen with fewer than `SHORT` has none.
 const BOTTOM_ROWS: u16 = 4;
 const SHORT: u16 = 20;
+
+/// The most deadlocks that are named above the locks.
+const DEADLOCKS_MAX: usize = 3;
 
 /// From this age on, the first line says how old the sample is.
 const OLD_MS: u64 = 1500;
@@ -29,9 +33,10 @@ const OLD_MS: u64 = 1500;
 pub(super) fn text(sample: &Sample) -> String {
     let owners = |lock: &Lock| lock.holders.first().map_or(0, |it| it.owner.len());
     let names =
-        sample.locks.iter().map(|it| (escape(&it.name).len() * 5 / 3).max(owners(it) * 5 / 2));
+        sample.locks.iter().map(|it| (it.id.to_string().len() * 5 / 3).max(owners(it) * 5 / 2));
     let columns = 34 + names.max().unwrap_or(0).max(46);
     let rows = sample.nodes.len() + sample.locks.len().max(2) * 5 / 4 + usize::from(SHORT) - 4;
+    let rows = rows + deadlocks(&sample.locks).len().min(DEADLOCKS_MAX) * 2;
     let [columns, rows] =
         [columns, rows.max(SHORT.into())].map(|it| u16::try_from(it).unwrap_or(u16::MAX));
     let mut buffer = Buffer::empty(Rect::new(0, 0, columns, rows));
@@ -71,6 +76,7 @@ pub(super) fn draw(
     ];
     let [head, nodes, title, rows, _, bottom, keys] = Layout::vertical(parts).areas(area);
     draw_head(sample, head, buffer);
+    let rows = draw_deadlocks(&sample.locks, rows, buffer);
     draw_nodes(&sample.nodes, nodes, buffer);
     match selection.filter(|it| it.is_open).zip(sample.locks.first()) {
         Some((selection, lock)) => draw_queue(lock, selection.scroll, [title, rows], buffer),
@@ -139,6 +145,16 @@ fn draw_nodes(nodes: &[NodeRow], area: Rect, buffer: &mut Buffer) {
     Widget::render(table(area.width, columns, nodes.iter().map(row)), area, buffer);
 }
 
+/// Returns what is left of the area.
+fn draw_deadlocks(locks: &[Lock], mut area: Rect, buffer: &mut Buffer) -> Rect {
+    for cycle in deadlocks(locks).iter().take(DEADLOCKS_MAX) {
+        let line;
+        [line, area] = Layout::vertical([Length(1), Fill(1)]).areas(area);
+        Line::from(describe_deadlock(cycle)).red().bold().render(line, buffer);
+    }
+    area
+}
+
 fn draw_locks(
     sample: &Sample,
     selection: Option<&Selection>,
@@ -165,7 +181,7 @@ fn draw_locks(
             (Some(error), _) => format!("Not known: {}", escape(error)),
             (None, true) => "No lock with waiters matches the filter.".to_owned(),
             (None, false) if sample.lock_totals.is_some_and(|it| it.etcd_waiting > 0) => {
-                "Clients of etcd wait: `warlock-admin locks` lists them.".to_owned()
+                "Clients of etcd wait: see `warlock-admin locks`.".to_owned()
             }
             (None, false) => "No request waits for a lock.".to_owned(),
         };
@@ -178,7 +194,7 @@ fn draw_locks(
             count => counted(count, "holder").into(),
         };
         let (age, wait) = (known(holder.map(|it| span(it.age_ms))), span(lock.longest_wait_ms()));
-        [escape(&lock.name).into(), owner, age, lock.waiter_count.to_string().into(), wait.into()]
+        [lock.id.to_string().into(), owner, age, lock.waiter_count.to_string().into(), wait.into()]
     };
     let columns = [
         ("LOCK", Fill(3)),
@@ -200,7 +216,7 @@ fn draw_locks(
 fn draw_queue(lock: &Lock, scroll: usize, [title, area]: [Rect; 2], buffer: &mut Buffer) {
     let counts = [counted(lock.holder_count, "holder"), counted(lock.waiter_count, "waiter")];
     let mut line =
-        Line::from_iter([escape(&lock.name).bold(), format!(": {}", counts.join(", ")).into()]);
+        Line::from_iter([lock.id.to_string().bold(), format!(": {}", counts.join(", ")).into()]);
     let listed = lock.holders.len().max(lock.waiters.len());
     if lock.holder_count.max(lock.waiter_count) > listed as u64 {
         line.push_span(format!("; the first {listed} are listed"));

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use super::model::Lock;
 use super::poll::Question;
+use crate::cluster::locks::{Lock, LockId};
 
 const FILTER_LENGTH_MAX: usize = 64;
 
@@ -24,7 +24,7 @@ pub(super) struct Selection {
     /// Keys go into the filter.
     pub(super) is_typing: bool,
     /// The selected lock. It is kept by name, because the rows move.
-    selected: Option<Vec<u8>>,
+    selected: Option<LockId>,
     pub(super) is_open: bool,
     /// Rows of the open queue that are scrolled away.
     pub(super) scroll: usize,
@@ -43,16 +43,16 @@ impl Selection {
     /// Sorts the locks, or leaves only the one that is open.
     pub(super) fn arrange(&self, locks: &mut Vec<Lock>) {
         match self.order {
-            _ if self.is_open => locks.retain(|it| Some(&it.name) == self.selected.as_ref()),
+            _ if self.is_open => locks.retain(|it| Some(&it.id) == self.selected.as_ref()),
             Order::LongestWait => locks.sort_by_key(|it| Reverse(it.longest_wait_ms())),
             Order::Waiters => locks.sort_by_key(|it| Reverse(it.waiter_count)),
-            Order::Name => locks.sort_by(|one, other| one.name.cmp(&other.name)),
+            Order::Name => locks.sort_by(|one, other| one.id.cmp(&other.id)),
         }
     }
 
     /// The place of the selected lock among those that are shown.
     pub(super) fn place(&self, locks: &[Lock]) -> usize {
-        locks.iter().position(|it| Some(&it.name) == self.selected.as_ref()).unwrap_or(0)
+        locks.iter().position(|it| Some(&it.id) == self.selected.as_ref()).unwrap_or(0)
     }
 
     pub(super) fn question(&self) -> Question {
@@ -65,7 +65,7 @@ impl Selection {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other keys do nothing")]
     pub(super) fn press(&mut self, key: KeyEvent, locks: &[Lock]) -> Reaction {
         let (before, place) = (self.question(), self.place(locks));
-        let name = |place: usize| locks.get(place).or(locks.last()).map(|it| it.name.clone());
+        let name = |place: usize| locks.get(place).or(locks.last()).map(|it| it.id.clone());
         let rows = locks.first().map_or(0, |it| it.holders.len() + it.waiters.len());
         match key.code {
             KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => {

@@ -56,7 +56,11 @@ pub fn all_contenders(keyspace: &Keyspace) -> Vec<EtcdContender> {
 
 impl<'a> Contender<'a> {
     /// The contender whose key this is, if it is one.
-    fn of(key: &'a [u8], lease: i64, created: impl FnOnce() -> Option<i64>) -> Option<Self> {
+    pub(super) fn of(
+        key: &'a [u8],
+        lease: i64,
+        created: impl FnOnce() -> Option<i64>,
+    ) -> Option<Self> {
         if lease == 0 {
             return None;
         }
@@ -82,7 +86,7 @@ impl Moves {
             Some(it) => {
                 EtcdMove::Joined(EtcdContender { place, user, owner: it.owner(user, access) })
             }
-            None => EtcdMove::Left { place, end, by: user, renewed_ms },
+            None => EtcdMove::Left { place, end, by: user, renewed_ms, forced_for: None },
         });
         let moves = moves.chain([EtcdMove::Settled]);
         state.lock_tally.changes.extend(moves.map(|it| LockChange::Etcd(Box::new(it))));

@@ -186,7 +186,7 @@ fn owned(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<Option<(u64, 
 }
 
 impl Space {
-    pub(super) fn session_of(&self, id: i64) -> Option<u64> {
+    pub fn session_of(&self, id: i64) -> Option<u64> {
         self.lease(id)?.first_chunk().copied().map(u64::from_be_bytes)
     }
 

@@ -86,7 +86,8 @@ impl Rights<'_, '_> {
         Ok(true)
     }
 
-    fn may_write_holdings(&mut self, account: &Account, id: u64) -> Outcome<bool> {
+    /// Whether an account may write all native locks and Redis keys of a session.
+    pub fn may_write_holdings(&mut self, account: &Account, id: u64) -> Outcome<bool> {
         if !self.may_write_claims(account, id)? {
             return Ok(false);
         }

@@ -89,6 +89,8 @@ pub enum EtcdMove {
         by: User,
         /// As for an [`EndedHold`].
         renewed_ms: Option<u64>,
+        /// The reason, if `LOCK.FORCE` has ended its lease.
+        forced_for: Option<Box<[u8]>>,
     },
     /// The revision of the moves before this is complete.
     Settled,

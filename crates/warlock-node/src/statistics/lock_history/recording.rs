@@ -204,8 +204,8 @@ impl Recording {
     fn move_etcd(&mut self, change: &EtcdMove, batch: &Batch<'_>) {
         match change {
             EtcdMove::Joined(contender) => self.etcd.join(contender.clone(), Some(batch.date_ms)),
-            EtcdMove::Left { place, end, by, renewed_ms } => {
-                self.leave_etcd(place, (*end, *by), *renewed_ms, batch);
+            EtcdMove::Left { place, end, by, renewed_ms, forced_for } => {
+                self.leave_etcd(place, (*end, *by, forced_for.as_deref()), *renewed_ms, batch);
             }
             EtcdMove::Settled => {
                 for (user, waited_ms) in self.etcd.settle(batch.slot, Some(batch.date_ms)) {
@@ -219,7 +219,7 @@ impl Recording {
     fn leave_etcd(
         &mut self,
         place: &EtcdPlace,
-        (end, by): (HoldEnd, User),
+        (end, by, forced_for): (HoldEnd, User, Option<&[u8]>),
         renewed_ms: Option<u64>,
         batch: &Batch<'_>,
     ) {
@@ -227,10 +227,12 @@ impl Recording {
         let (Some(grant), access) = (holder.grant, batch.applier.access()) else { return };
         let user = access.shown_name(holder.user).as_bytes();
         let mut notes = Notes { user, etcd_key: &place.key, ..Notes::default() };
-        let is_forced = end != HoldEnd::SessionExpired && by.tenant() != holder.user.tenant();
+        let is_foreign = end != HoldEnd::SessionExpired && by.tenant() != holder.user.tenant();
+        let is_forced = is_foreign || forced_for.is_some();
         if is_forced {
             let reason = if end == HoldEnd::Released { "key deleted" } else { "lease revoked" };
-            (notes.by, notes.reason) = (access.shown_name(by).as_bytes(), reason.as_bytes());
+            notes.by = access.shown_name(by).as_bytes();
+            notes.reason = forced_for.unwrap_or(reason.as_bytes());
         }
         let (end, mut bytes) = (if is_forced { HoldEnd::Forced } else { end }, Vec::new());
         notes.encode(&mut bytes);

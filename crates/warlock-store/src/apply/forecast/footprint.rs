@@ -17,7 +17,9 @@ use warlock_keyspace::keyspace::pending::{Area, Marks, Name};
 use warlock_resp::{Request, RequestSpans, decimal};
 
 use crate::apply::reader::Reader;
-use crate::commands::spec::{Class, CommandSpec, Group, Growth, LockTarget, ScriptName, Wrapper};
+use crate::commands::spec::{
+    Class, CommandSpec, Group, Growth, LockTarget, Property, ScriptName, Wrapper,
+};
 
 /// The footprint of one batch, while it is entered into the marks.
 pub(crate) struct Footprint<'a> {
@@ -213,6 +215,14 @@ impl<'a> Footprint<'a> {
             Some(LockTarget::EndingSession) => {
                 self.name(session());
                 self.area(Area::SessionKeys);
+            }
+            // Forcing an etcd lock ends a lease that the request does not name.
+            Some(LockTarget::Lock)
+                if spec.has(Property::Audited)
+                    && request.arg(3).is_some_and(|it| it.eq_ignore_ascii_case(b"ETCD")) =>
+            {
+                self.grow(u64::MAX);
+                self.all_data();
             }
             Some(LockTarget::Claim | LockTarget::Lock) => {
                 let others = request.args().skip_while(|it| !it.eq_ignore_ascii_case(b"ALSO"));

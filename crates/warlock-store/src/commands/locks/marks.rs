@@ -4,7 +4,7 @@ use warlock_data::base::version::Feature;
 use warlock_keyspace::features::locks::{Locks, Mark};
 use warlock_keyspace::keyspace::events::Event;
 
-use super::pages::write_user;
+use super::rows::write_user;
 use crate::commands::step::Step;
 use crate::commands::{Outcome, reply_entry_number};
 

@@ -1,11 +1,14 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 mod acquire;
+mod chains;
+mod etcd_locks;
 pub(crate) mod grant_values;
 pub(crate) mod listing;
 mod marks;
 pub(crate) mod pages;
 pub(crate) mod release;
+mod rows;
 pub(crate) mod sessions;
 
 use warlock_data::base::limits::{LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH};
@@ -67,7 +70,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .sweeps()
         .offered(Offered::Lock)
         .docs(SINCE, CLAIMS, "Take a lock from all who hold it, or from one, and log why")
-        .usage("name reason [TOKEN token | MARK]"),
+        .usage("name reason [ETCD] [TOKEN token | MARK]"),
     hosted("lock.guard", -4, guard, "noscript", "lock")
         .targets(LockTarget::Lock)
         .wraps(Wrapper::Guard)
@@ -132,8 +135,14 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
     if step.scope.shared.has(Feature::LockProtocol) && args.takes("MARK") {
         return args.end().and_then(|()| marks::clear(step, name, reason));
     }
+    let is_etcd = step.scope.shared.has(Feature::LockOverview) && args.takes("ETCD");
     let token = if args.takes("TOKEN") { Some(parse_number(args.next()?)?) } else { None };
     args.end()?;
+    if is_etcd {
+        let lease = sweeping(step, |locks| etcd_locks::force(locks, (name, reason), token))?;
+        let sweep = lease.and_then(|(session, is_gone)| (!is_gone).then_some(session));
+        return count_after(step, sweep, lease.is_some().into());
+    }
     let (holders, sweep) = if let Some(token) = token {
         let claim = held_by(step, token)?;
         Locks::with(step.scope, |locks| {

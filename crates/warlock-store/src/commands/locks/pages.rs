@@ -3,24 +3,24 @@
 //! A reader holds no shard from one row to the next, so each row is of one moment and the page is
 //! not. As with `SCAN`, the pages have everything that was there from the first to the last.
 
-use warlock_data::access::{Access, Account};
+use warlock_data::access::Access;
 use warlock_data::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
 use warlock_data::base::pattern::Pattern;
 use warlock_data::base::version::Feature;
-use warlock_data::log::entry::User;
-use warlock_keyspace::features::locks::{Claim, LINE, LinePart, Locks, MARK, SHARED, Session};
+use warlock_keyspace::features::etcd::LeasedPlace;
+use warlock_keyspace::features::locks::{LINE, Locks, MARK, Session};
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
-use super::{left_ms, shown};
+use super::chains::{Chain, Chains};
+use super::etcd_locks::EtcdLocks;
+use super::rows::{LockRow, RequestRow, write_user};
 use crate::commands::scan::{
     CURSOR_END, CURSOR_MAX, CURSOR_SHIFT, PATTERN_TOO_LONG, PageEnd, begin_page, parse_cursor,
 };
 use crate::commands::spec::{CommandSpec, LockTarget, read, rows};
 use crate::commands::step::Step;
-use crate::commands::{
-    Outcome, SYNTAX, parse_count, refuse, reply_bytes, reply_entry_number, reply_number, to_usize,
-};
+use crate::commands::{Outcome, SYNTAX, parse_count, refuse, reply_entry_number, to_usize};
 
 const SINCE: &str = "0.2.0";
 const PAGE: &str = "O(1) for each call, O(N) for all N locks and sessions";
@@ -28,11 +28,14 @@ const PAGE: &str = "O(1) for each call, O(N) for all N locks and sessions";
 pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("lock.scan", -2, scan_locks, "", "lock")
         .docs(SINCE, PAGE, "Incrementally iterate the locks, or those with the longest waits")
-        .usage("cursor [MATCH pattern] [COUNT count] [WAITING | MARKED] [WITHINFO]"),
+        .usage(
+            "cursor [MATCH pattern] [COUNT count] [WAITING | MARKED] [WITHINFO] [WITHETCD] \
+             [WITHCHAIN]",
+        ),
     read("lock.queue", -2, queue, "", "lock")
         .targets(LockTarget::Lock)
         .docs(SINCE, "O(log(N)) for N holders and waiters", "Describe some holders and waiters")
-        .usage("name [LIMIT offset count]"),
+        .usage("name [ETCD] [LIMIT offset count] [WITHCHAIN]"),
     read("session.scan", -2, scan_sessions, "", "lock")
         .docs(SINCE, PAGE, "Incrementally iterate the sessions, the oldest first")
         .usage("cursor [COUNT count] [WITHINFO]"),
@@ -50,19 +53,25 @@ const DECODED: u64 = 4;
 #[derive(Debug, Default)]
 struct Options {
     cursor: u64,
+    /// The scan has passed the native locks.
+    etcd_cursor: Option<LeasedPlace>,
     count: usize,
     pattern: Option<Pattern>,
     is_by_wait: bool,
     /// It lists the names that have a mark, and not those that have claims.
     is_marked: bool,
     has_info: bool,
+    extras: Extras,
 }
 
 impl Options {
     fn parse(step: &Step<'_, '_, '_>, are_locks: bool) -> Outcome<Self> {
         let (mut args, has_marks) = (step.args(1), step.scope.shared.has(Feature::LockProtocol));
-        let cursor = parse_cursor(args.next()?)?;
-        let mut options = Self { cursor, count: COUNT, ..Self::default() };
+        let has_extras = are_locks && step.scope.shared.has(Feature::LockOverview);
+        let word = args.next()?;
+        let etcd_cursor = parse_etcd_cursor(word).filter(|_| has_extras);
+        let cursor = if etcd_cursor.is_some() { CURSOR_END } else { parse_cursor(word)? };
+        let mut options = Self { cursor, etcd_cursor, count: COUNT, ..Self::default() };
         while !args.is_empty() {
             match () {
                 () if args.takes("COUNT") => {
@@ -71,6 +80,8 @@ impl Options {
                 () if args.takes("WITHINFO") => options.has_info = true,
                 () if are_locks && args.takes("WAITING") => options.is_by_wait = true,
                 () if are_locks && has_marks && args.takes("MARKED") => options.is_marked = true,
+                () if has_extras && args.takes("WITHETCD") => options.extras.has_etcd = true,
+                () if has_extras && args.takes("WITHCHAIN") => options.extras.has_chains = true,
                 () if are_locks && args.takes("MATCH") => {
                     options.pattern = Some(Pattern::parse(args.next()?).ok_or(PATTERN_TOO_LONG)?);
                 }
@@ -79,6 +90,11 @@ impl Options {
         }
         if options.is_marked && (options.is_by_wait || options.has_info) {
             return refuse("ERR MARKED excludes WAITING and WITHINFO: LOCK.INFO describes a mark");
+        }
+        if options.extras.are_wanted() && !options.has_info {
+            return refuse("ERR WITHETCD and WITHCHAIN need WITHINFO");
+        } else if etcd_cursor.is_some() && !options.extras.has_etcd {
+            return refuse("ERR invalid cursor");
         }
         Ok(options)
     }
@@ -146,13 +162,50 @@ impl Names<'_> {
     }
 }
 
+/// What a reply tells about locks besides their requests.
+#[derive(Clone, Copy, Debug, Default)]
+struct Extras {
+    /// It concerns etcd locks.
+    has_etcd: bool,
+    has_chains: bool,
+}
+
+impl Extras {
+    const fn are_wanted(self) -> bool {
+        self.has_etcd || self.has_chains
+    }
+
+    /// The etcd locks, if the reply needs them.
+    fn etcd(self, step: &mut Step<'_, '_, '_>) -> Outcome<Option<EtcdLocks>> {
+        self.are_wanted().then(|| EtcdLocks::of(step.scope)).transpose()
+    }
+
+    fn write(
+        self,
+        (row, chain): (&LockRow, Option<&Chain>),
+        access: &Access,
+        reply: &mut ReplyWriter<'_>,
+    ) {
+        let more = usize::from(self.are_wanted()) + chain.map_or(0, |_| Chain::ENTRIES);
+        row.write(more, access, reply);
+        if self.are_wanted() {
+            row.kind.write(reply);
+        }
+        chain.inspect(|it| it.write(reply));
+    }
+}
+
+/// The native locks come first. The etcd locks follow them, with cursors of their own.
 fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (options, asker) = (Options::parse(step, true)?, step.scope.asker());
-    let visibility = KeyVisibility::of_locks(asker.clone());
+    let (visibility, extras) = (KeyVisibility::of_locks(asker.clone()), options.extras);
     let mut names =
         Names { options: &options, visibility: &visibility, found: Vec::new(), work: 0 };
     let gather = if options.is_by_wait { Names::by_wait } else { Names::by_hash };
-    let next = Locks::with(step.scope, |locks| gather(&mut names, locks))?;
+    let next = match options.etcd_cursor {
+        Some(_) => CURSOR_END,
+        None => Locks::with(step.scope, |locks| gather(&mut names, locks))?,
+    };
     step.scope.budget.charge(names.work);
     if !options.has_info {
         begin_page(next, names.found.len(), step.reply);
@@ -162,27 +215,71 @@ fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut rows = Vec::new();
     for name in names.found {
         rows.push(Locks::with(step.scope, |locks| {
-            LockRow::of(locks, name, (0, SAMPLE), &visibility)
+            LockRow::native(locks, name, (0, SAMPLE), &visibility)
         })?);
         step.scope.release()?;
     }
     rows.retain(|row| row.totals != [0; 2]);
-    begin_page(next, rows.len(), step.reply);
-    rows.iter().for_each(|row| row.write(&asker.0, step.reply));
+    let (etcd, mut cursor) = (extras.etcd(step)?, next.to_string());
+    if let Some(etcd) = etcd.as_ref().filter(|_| extras.has_etcd && next == CURSOR_END) {
+        let wanted = (options.pattern.as_ref(), options.count.saturating_sub(rows.len()));
+        let (from, mut work) = (options.etcd_cursor.unwrap_or_default(), 0);
+        let (queues, next) = etcd.page(from, wanted, options.is_by_wait, &mut work);
+        step.scope.budget.charge(work);
+        for (name, queue) in &queues {
+            rows.push(Locks::with(step.scope, |it| etcd.row(it, (name, queue), (0, SAMPLE)))?);
+        }
+        cursor = next.map_or(cursor, |(lease, skipped)| format!("e{lease}.{skipped}"));
+    }
+    let mut chains = Vec::new();
+    if let Some(etcd) = etcd.as_ref().filter(|_| extras.has_chains) {
+        let mut search = Chains::new(etcd, &visibility);
+        for row in &rows {
+            chains.push(match row.totals {
+                [_, 0] => Chain::NONE,
+                _ => Locks::with(step.scope, |locks| search.of(locks, row.kind, &row.name))?,
+            });
+        }
+    }
+    step.reply.array(2);
+    step.reply.bulk(cursor.as_bytes());
+    step.reply.array(rows.len());
+    for (place, row) in rows.iter().enumerate() {
+        extras.write((row, chains.get(place)), &asker.0, step.reply);
+    }
     Ok(())
 }
 
+fn parse_etcd_cursor(text: &[u8]) -> Option<LeasedPlace> {
+    let (lease, skipped) = str::from_utf8(text).ok()?.strip_prefix('e')?.split_once('.')?;
+    lease.parse().ok().zip(skipped.parse().ok())
+}
+
 fn queue(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (name, mut args) = (step.arg(1).to_vec(), step.args(2));
+    let (name, mut args) = (step.arg(1), step.args(2));
+    let has_extras = step.scope.shared.has(Feature::LockOverview);
+    let has_etcd = has_extras && args.takes("ETCD");
     let (offset, count) = match args.takes("LIMIT") {
         true => (parse_count(args.next()?)?, to_usize(parse_count(args.next()?)?)),
         false => (0, usize::MAX),
     };
+    let extras = Extras { has_etcd, has_chains: has_extras && args.takes("WITHCHAIN") };
     args.end()?;
     let (part, asker) = ((offset, count.min(LOCK_PAGE_ROWS / 2)), step.scope.asker());
-    let visibility = KeyVisibility::of_locks(asker.clone());
-    let row = Locks::with(step.scope, |locks| LockRow::of(locks, name, part, &visibility))?;
-    row.write(&asker.0, step.reply);
+    let (visibility, etcd) = (KeyVisibility::of_locks(asker.clone()), extras.etcd(step)?);
+    let (row, chain) = Locks::with(step.scope, |locks| -> Outcome<_> {
+        let row = match etcd.as_ref().filter(|_| has_etcd) {
+            Some(etcd) => {
+                let queue = etcd.named(locks.scope, name)?;
+                etcd.row(locks, (name, &queue), part)?
+            }
+            None => LockRow::native(locks, name.to_vec(), part, &visibility)?,
+        };
+        let search = |etcd| Chains::new(etcd, &visibility).of(locks, row.kind, name);
+        let chain = etcd.as_ref().filter(|_| extras.has_chains).map(search).transpose()?;
+        Ok((row, chain))
+    })?;
+    extras.write((&row, chain.as_ref()), &asker.0, step.reply);
     Ok(())
 }
 
@@ -216,45 +313,6 @@ fn scan_sessions(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     Ok(())
-}
-
-/// Some of the holders and waiters of a lock.
-#[derive(Debug)]
-struct LockRow {
-    name: Vec<u8>,
-    totals: [u64; 2],
-    requests: [Vec<RequestRow>; 2],
-}
-
-impl LockRow {
-    fn of(
-        locks: &mut Locks<'_, '_>,
-        name: Vec<u8>,
-        (offset, most): (u64, usize),
-        visibility: &KeyVisibility,
-    ) -> Outcome<Self> {
-        let parts = locks.queues().parts(&name, offset, most)?;
-        let mut row = Self { name, totals: [0; 2], requests: Default::default() };
-        for (side, LinePart { total, numbers }) in parts.into_iter().enumerate() {
-            row.requests[side] = RequestRow::all(locks, &numbers, visibility)?;
-            row.totals[side] = total - (numbers.len() - row.requests[side].len()) as u64;
-        }
-        Ok(row)
-    }
-
-    fn write(&self, access: &Access, reply: &mut ReplyWriter<'_>) {
-        reply.map(5);
-        reply.bulk(b"name");
-        reply.bulk(&self.name);
-        for (side, [count, list]) in
-            [["holder-count", "holders"], ["waiter-count", "waiters"]].into_iter().enumerate()
-        {
-            reply_entry_number(count, self.totals[side], reply);
-            reply.bulk(list.as_bytes());
-            reply.array(self.requests[side].len());
-            self.requests[side].iter().for_each(|it| it.write(access, reply));
-        }
-    }
 }
 
 /// A session, and some of its requests.
@@ -295,66 +353,4 @@ impl SessionRow {
         reply.array(requests.len());
         requests.iter().for_each(|it| it.write(access, reply));
     }
-}
-
-/// A claim, with only the names that the user may see.
-#[derive(Debug)]
-struct RequestRow {
-    number: u64,
-    claim: Claim,
-    age_ms: u64,
-    left_ms: Option<u64>,
-}
-
-impl RequestRow {
-    /// Those of the claims with these numbers whose time is not up.
-    fn all(
-        locks: &mut Locks<'_, '_>,
-        numbers: &[u64],
-        visibility: &KeyVisibility,
-    ) -> Outcome<Vec<Self>> {
-        let mut rows = Vec::new();
-        for &number in numbers {
-            let Some(claim) = locks.claims().get(number)? else { continue };
-            if locks.claims().lasts(number, &claim)?
-                && let Some(claim) = shown(&claim, visibility)
-            {
-                let age_ms = locks.scope.moment.now_ms().saturating_sub(claim.since_ms);
-                rows.push(Self { number, age_ms, left_ms: left_ms(locks, &claim)?, claim });
-            }
-        }
-        Ok(rows)
-    }
-
-    fn write(&self, access: &Access, reply: &mut ReplyWriter<'_>) {
-        let Self { number, claim, age_ms, left_ms } = self;
-        let numbers = [
-            ("token", claim.missing.is_none().then_some(*number)),
-            ("permits", (claim.permits != SHARED).then_some(claim.permits.into())),
-            ("session", claim.session),
-            ("age", Some(*age_ms)),
-            ("ttl", *left_ms),
-            ("name-count", Some(claim.names.len() as u64)),
-        ];
-        reply.map(3 + numbers.len());
-        reply.bulk(b"owner");
-        reply.bulk(&claim.owner);
-        write_user(claim.user, access, reply);
-        for (name, number) in numbers {
-            reply.bulk(name.as_bytes());
-            reply_number(number, reply);
-        }
-        reply.bulk(b"first-name");
-        reply.bulk(&claim.names[0]);
-    }
-}
-
-/// Writes the entry `user`, which is nil if that user was deleted.
-pub(super) fn write_user(user: User, access: &Access, reply: &mut ReplyWriter<'_>) {
-    let name = match user {
-        User::ANONYMOUS => Some(Account::DEFAULT_NAME),
-        user => access.users.numbered(user).map(Account::name),
-    };
-    reply.bulk(b"user");
-    reply_bytes(name.map(str::as_bytes), reply);
 }
