@@ -2,10 +2,12 @@
 
 import os
 import signal
+import subprocess
 from pathlib import Path
 from uuid import uuid4
 
 from actors import LIBRARIES, Actor, Admin
+from harness import ADMIN
 from harness.cluster import Cluster
 from harness.waiting import eventually
 from stage import Stage, at_once
@@ -46,6 +48,7 @@ def test_waiters_and_later_callers_skip_until_the_mark_is_cleared(solo: Stage) -
         assert (run(solo, runner), run(solo, waiter)) == ("skipped", "skipped")
         assert has_run_once(solo, runner) and not solo.cluster.holders(runner.name)
         assert "done" in solo.cluster.admin("locks", runner.name)
+        assert "--mark" in solo.cluster.admin("force-unlock", runner.name, "--reason", "again")
         solo.cluster.admin("force-unlock", runner.name, "--mark", "--reason", "again")
         assert (run(solo, waiter, "succeed"), run(solo, runner)) == ("ran", "skipped")
 
@@ -70,6 +73,13 @@ def test_one_waiter_runs_after_a_failure(solo: Stage) -> None:
 
     pairs = zip(solo.cast(), solo.cast(), strict=True)
     at_once(one, waiters := dict(zip(solo.cast(), pairs, strict=True)))
+
+
+def test_the_tool_warns_of_a_nested_call(alone: Cluster, name: str) -> None:
+    lock = [str(ADMIN), "--addr", alone.address, "lock", name]
+    nested = [*lock, "--once-in", "1h", "--", *lock, "--wait", "0.1s", "--", "true"]
+    result = subprocess.run(nested, capture_output=True, text=True, check=False)
+    assert result.returncode != 0 and result.stderr.count("would wait for itself") == 1
 
 
 def test_a_failed_write_is_no_success(solo: Stage) -> None:

@@ -68,7 +68,7 @@ export async function inBlock<A, T>(
     if (block.stuck && block.stuck.result === returned) {
       block.stuck.result.catch(() => undefined);
       block.stuck.stop.abort();
-      throw deadlockError(block.stuck.name, 'pass the lock on, or use reentrant in Node');
+      throw deadlockError(block.stuck.name, 'pass the lock on, or use a reentrant withLock');
     }
     return finished(await returned);
   } finally {

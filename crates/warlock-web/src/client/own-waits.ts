@@ -23,7 +23,7 @@ export function warnOfOwnWait(terms: Terms, holds: LockRequest[], holder: string
   causes.forEach((it) => reported.add(it));
   const text =
     `warlock-web: a call waits for the lock ${name}, which ${holder} holds. If the holder awaits ` +
-    'that call, this is a deadlock: release first, pass the lock on, or use reentrant in Node.';
+    'that call, this is a deadlock: release first, pass the lock on, or use a reentrant withLock.';
   if (nodeProcess) nodeProcess.emitWarning(text);
   else console.warn(text);
 }

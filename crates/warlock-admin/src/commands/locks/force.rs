@@ -32,6 +32,9 @@ pub(super) async fn force(
         if forced == 0 && !is_chosen { etcd_lock_left(client, name).await } else { None };
     let text = match (&remaining, forced) {
         (Some(what), _) => format!("no native lock was held, but {what}"),
+        (None, 0) if client.lock_info(name).await.is_ok_and(|it| it.mark.is_some()) => {
+            "the lock was not held, and its job is done: pass --mark to have it run again".into()
+        }
         (None, 0) => "the lock was not held: list the names with `warlock-admin locks`".into(),
         (None, _) if kind == Kind::Etcd => {
             "taken from an etcd client, whose lease is revoked".into()

@@ -1,8 +1,8 @@
 //! `lock`: runs a program only while a lock is held.
 
-use std::io;
 use std::process::{self, ExitCode};
 use std::time::Duration;
+use std::{env, io};
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -44,6 +44,7 @@ pub(super) async fn run(
     if request.max_hold.is_some() && request.min_hold > request.max_hold {
         return Err(Failure::new(ErrorCode::InvalidUsage, "--min-hold is longer than --max-hold"));
     }
+    warn_if_nested(request, output);
     let mut signals = Signals::catch(&FORWARDED).map_err(|error| not_started(&error))?;
     let client = client.with_options(Options { name: Some(name()), ..client.options().clone() });
     let (client, began) = (client.with_discovery(true), now());
@@ -96,6 +97,17 @@ pub(super) async fn run(
         _ = signals.next() => {}
     }
     result
+}
+
+/// The outer command may be of another cluster, or have ended, so this is no error.
+fn warn_if_nested(request: &LockRequest, output: &Output) {
+    let is_exclusive = !request.shared && request.permits.unwrap_or(1) == 1;
+    let may_wait = request.wait != Some(Duration::ZERO);
+    if is_exclusive && may_wait && env::var("WARLOCK_LOCK").is_ok_and(|it| it == request.name) {
+        let text = "warning: this command runs under a lock of the same name, and would wait for \
+                    itself: remove one of the two, or give it another name";
+        output.remark(text, &json!({ "lock": request.name, "nested": true }));
+    }
 }
 
 /// Runs the program. When this returns, all of its descendants have ended, or the result names

@@ -283,7 +283,7 @@ class Contender:
     def _warn_of_own_lock(self) -> None:
         self._must_warn = False
         if self.terms.wait:
-            advice = "release it first, or pass reentrant=True"
+            advice = "release it first, or take it both times with lock(reentrant=True)"
             if self.terms.period:
                 advice = "release it first, or give the job another name"
             elif self.terms.is_reentrant:

@@ -93,7 +93,8 @@ final class Acquisition {
 
     private String describeOwnLock(String verb) {
         return "this thread " + verb + " for its own lock " + Arguments.quote(ownName)
-                + ": release it first, or use reentrant() with the same names and mode";
+                + ": release it first, or use reentrant() with the same names and mode."
+                + " A section or a job cannot enter a lock again";
     }
 
     /** Returns false if the session has ended, or the job is done. */
