@@ -159,6 +159,11 @@ impl CommandSpec {
         })
     }
 
+    /// The keys of the etcd locks that `ETCD.LEASE_RO LOCKS` shows.
+    pub(crate) fn visible_contenders(asker: Asker) -> KeyVisibility {
+        with_request(&[b"etcd.lease_ro", b"LOCKS"], |it| Self::visible_etcd_keys(asker, it))
+    }
+
     /// The keys whose values `request` may list. A selector that allows only other commands on a
     /// key, such as `EXISTS`, reveals its name but not its value.
     pub(crate) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {

@@ -40,10 +40,7 @@ impl LockSight {
         let native = with_request(&[b"lock.info"], |request| {
             CommandSpec::visible_values(asker.clone(), 0, request)
         });
-        let etcd = with_request(&[b"etcd.lease_ro", b"LOCKS"], |request| {
-            CommandSpec::visible_etcd_keys(asker, request)
-        });
-        Self { native, etcd }
+        Self { native, etcd: CommandSpec::visible_contenders(asker) }
     }
 
     /// Whether it shows the native lock with this name.

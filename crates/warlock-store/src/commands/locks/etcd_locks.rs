@@ -13,7 +13,6 @@ use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 
 use super::rows::{Kind, LockRow, RequestRow};
-use crate::commands::judge::with_request;
 use crate::commands::spec::CommandSpec;
 use crate::commands::{Outcome, refuse, to_usize};
 
@@ -43,10 +42,7 @@ impl EtcdLocks {
         let (space, asker) = (Space::for_locks(scope)?, scope.asker());
         scope.release()?;
         let access = Arc::clone(&asker.0);
-        let visibility = with_request(&[b"etcd.lease_ro", b"LOCKS"], |request| {
-            CommandSpec::visible_etcd_keys(asker, request)
-        });
-        Ok(Self { space, visibility, access })
+        Ok(Self { space, visibility: CommandSpec::visible_contenders(asker), access })
     }
 
     /// The contenders for a name, the holder first, unless the user may not see them all.
