@@ -2,7 +2,7 @@
 //!
 //! Start `warlockd dev`, or name other nodes in `WARLOCK_ADDR`; then `cargo run --example nightly`.
 
-#![allow(clippy::print_stdout, reason = "an example shows what it does, and a test includes it")]
+#![cfg_attr(not(test), expect(clippy::print_stdout, reason = "an example shows what it does"))]
 
 use std::env;
 use std::sync::atomic::{AtomicU64, Ordering};
