@@ -252,6 +252,19 @@ fn a_rotation_sees_the_clients_of_the_gateway_and_of_the_etcd_port() {
 }
 
 #[test]
+fn a_rotation_waits_for_an_etcd_holder_that_has_shown_no_password_lately() {
+    let cluster = Cluster::builder().nodes(1).start();
+    result(&add(&cluster, "app --prefix app: --etcd", "app"));
+    result(&rotate(&cluster, "app"));
+    let mut holder = cluster.node(1).connect();
+    holder.ok(&["AUTH", "app", &password(&cluster)]);
+    holder.ok(&["ETCD.LEASE", "GRANT", "7", "900"]);
+    holder.ok(&["ETCD.TXN", "PUT", "app:job/7", "v", "LEASE", "7"]);
+    assert_refused(&rotate(&cluster, "app --finish --unused-for 0s"), "holds app:job (etcd)");
+    assert_eq!(result(&rotate(&cluster, "app --finish --unused-for 1h"))["changed"], true);
+}
+
+#[test]
 fn an_interrupted_rotation_is_completed_and_users_are_listed_and_removed() {
     let cluster = Cluster::builder().nodes(1).start();
     let (node, draft) = (cluster.node(1), cluster.directory().join("app.next"));

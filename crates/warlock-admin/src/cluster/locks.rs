@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Serialize, Serializer};
-use warlock_client::{Command, Error, FromValue, Value};
+use warlock_client::{Client, Command, Error, FromValue, Value};
 use warlock_resp::text::escape;
 
 use crate::output::reply::json_bytes;
+
+/// The locks that are described in one round trip.
+pub(crate) const AT_ONCE: usize = 200;
 
 /// The options of `LOCK.SCAN` that list both kinds, with their deadlocks.
 pub(crate) const BOTH_KINDS: [&str; 2] = ["WITHETCD", "WITHCHAIN"];
@@ -57,6 +60,23 @@ pub(crate) struct Request {
 /// Whether a cluster has refused an option because feature version 7 is not in force yet.
 pub(crate) fn lacks_option(error: &Error) -> bool {
     matches!(error, Error::Server(text) if text.starts_with("ERR syntax error"))
+}
+
+/// The locks of both kinds that match a pattern, in order.
+pub(crate) async fn scan(client: &Client, pattern: &str) -> Result<Vec<Lock>, Error> {
+    let (mut cursor, mut all) = ("0".to_owned(), Vec::new());
+    loop {
+        let words = [&cursor, "WITHINFO", "MATCH", pattern, "COUNT", &AT_ONCE.to_string()];
+        let command = Command::new("LOCK.SCAN").args(words).args(BOTH_KINDS);
+        let (next, rows): (String, Vec<Lock>) = client.query(&command).await?;
+        all.extend(rows);
+        if next == "0" {
+            all.sort_by(|one, other| one.id.cmp(&other.id));
+            all.dedup_by(|one, other| one.id == other.id);
+            return Ok(all);
+        }
+        cursor = next;
+    }
 }
 
 /// Each cycle among these locks once, beginning with its least lock.

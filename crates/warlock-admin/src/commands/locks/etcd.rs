@@ -26,6 +26,9 @@ pub(super) struct Contender {
     /// The revision that has created its key.
     pub(super) revision: i64,
     pub(super) ttl_ms: u64,
+    /// The age of its lease, from feature version 7.
+    #[serde(skip)]
+    pub(super) age_ms: Option<u64>,
     /// Its lease, user, address and candidate.
     pub(super) owner: String,
 }
@@ -33,9 +36,9 @@ pub(super) struct Contender {
 impl EtcdLock {
     /// That of a row of the server's list, unless it is free.
     pub(super) fn of(lock: Lock) -> Option<Self> {
-        let contender = |Request { contender, ttl_ms, owner, .. }| {
+        let contender = |Request { contender, ttl_ms, age_ms, owner, .. }| {
             let (lease, revision) = contender?;
-            Some(Contender { lease, revision, ttl_ms: ttl_ms?, owner })
+            Some(Contender { lease, revision, ttl_ms: ttl_ms?, age_ms: Some(age_ms), owner })
         };
         let mut queue = lock.holders.into_iter().chain(lock.waiters).filter_map(contender);
         Some(Self { name: decode(&lock.id.name), holder: queue.next()?, waiters: queue.collect() })
@@ -95,5 +98,11 @@ fn contender(reply: &Value) -> Option<Contender> {
         return None;
     };
     let [lease, owner] = [lease, owner].map(|it| decode(it));
-    Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs(), owner })
+    Some(Contender {
+        lease,
+        revision: *revision,
+        ttl_ms: ttl_ms.unsigned_abs(),
+        age_ms: None,
+        owner,
+    })
 }

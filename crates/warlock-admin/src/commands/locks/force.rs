@@ -35,9 +35,12 @@ pub(super) async fn force(
         (None, 0) if client.lock_info(name).await.is_ok_and(|it| it.mark.is_some()) => {
             "the lock was not held, and its job is done: pass --mark to have it run again".into()
         }
+        (None, 0) if is_chosen => {
+            "no lock of that kind was held: `warlock-admin locks` shows the kind of each".into()
+        }
         (None, 0) => "the lock was not held: list the names with `warlock-admin locks`".into(),
         (None, _) if kind == Kind::Etcd => {
-            "taken from an etcd client, whose lease is revoked".into()
+            "taken from an etcd client, whose lease is revoked with all its keys and locks".into()
         }
         (None, _) => format!("taken from {}", counted(forced, "holder")),
     };

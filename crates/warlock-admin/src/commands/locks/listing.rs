@@ -3,12 +3,9 @@
 use warlock_client::{Client, Command, Error, LockInfo};
 
 use super::etcd::{self, EtcdLock};
-use crate::cluster::locks::{BOTH_KINDS, Kind, Lock, LockId, deadlocks};
+use crate::cluster::locks::{AT_ONCE, Kind, Lock, LockId, deadlocks, scan};
 use crate::output::Output;
 use crate::output::failure::Failure;
-
-/// The locks that are described in one round trip.
-const AT_ONCE: usize = 200;
 
 /// The locks of each kind by name, with all holders and waiters.
 pub(super) struct Listing {
@@ -50,22 +47,6 @@ impl Listing {
             etcd::note_if_hidden(client, output).await;
         }
         Ok(listing)
-    }
-}
-
-async fn scan(client: &Client, pattern: &str) -> Result<Vec<Lock>, Error> {
-    let (mut cursor, mut all) = ("0".to_owned(), Vec::new());
-    loop {
-        let words = [&cursor, "WITHINFO", "MATCH", pattern, "COUNT", &AT_ONCE.to_string()];
-        let command = Command::new("LOCK.SCAN").args(words).args(BOTH_KINDS);
-        let (next, rows): (String, Vec<Lock>) = client.query(&command).await?;
-        all.extend(rows);
-        if next == "0" {
-            all.sort_by(|one, other| one.id.cmp(&other.id));
-            all.dedup_by(|one, other| one.id == other.id);
-            return Ok(all);
-        }
-        cursor = next;
     }
 }
 

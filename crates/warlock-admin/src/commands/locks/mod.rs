@@ -109,7 +109,7 @@ fn show_locks(listing: &Listing, marked: &[LockInfo], output: &Output) {
                 "etcd".to_owned(),
                 contender.owner.clone(),
                 if place == 0 { contender.revision.to_string() } else { "-".to_owned() },
-                "-".to_owned(),
+                contender.age_ms.map_or_else(|| "-".into(), |ms| time(Duration::from_millis(ms))),
                 time(Duration::from_millis(contender.ttl_ms)),
             ]);
         }

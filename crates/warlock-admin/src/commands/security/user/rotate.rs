@@ -17,6 +17,7 @@ use warlock_resp::text::escape;
 use super::{await_turn, file, hash};
 use crate::cli::Arguments;
 use crate::cli::user::Rotation;
+use crate::cluster::locks::{Kind, Request, scan};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::survey::single_try;
@@ -153,8 +154,8 @@ async fn finish(request: &Rotation, path: &Path, operator: &Operator) -> Result<
             obstacles.join("\n  ")
         );
         return Err(Failure::new(ErrorCode::ClientsWouldBeLockedOut, message).advise(
-            "Give these clients the new file, and let them connect again: restart them, or send \
-             `CLIENT KILL USER name`. Make every node reachable. Or pass --force.",
+            "Make every node reachable. Give each named client the new file, and let it connect \
+             again: restart it, or send `CLIENT KILL USER name`. Or pass --force.",
         ));
     }
     let removal = Command::new("ACL").args(["SETUSER", name, &format!("!{old}")]);
@@ -191,6 +192,27 @@ async fn obstacles(
             Err(why) => vec![format!("cannot be asked: {why}")],
         };
         lines.extend(found.into_iter().map(|it| escape(format!("n{}: {it}", node.id))));
+    }
+    lines.extend(silent_holders(name, unused_for, operator.client()).await?);
+    Ok(lines)
+}
+
+/// The etcd locks of a user whose lease was not renewed lately. An etcd client shows its password
+/// only with a request, so such a holder may have either.
+async fn silent_holders(
+    name: &str,
+    unused_for: Duration,
+    client: &Client,
+) -> Result<Vec<String>, Failure> {
+    let (mut locks, mut lines) = (scan(client, "*").await?, Vec::new());
+    let is_own = |holder: &Request| holder.user.as_deref() == Some(name);
+    locks.retain(|lock| lock.id.kind == Kind::Etcd && lock.holders.iter().any(is_own));
+    let sessions = if locks.is_empty() { Vec::new() } else { client.sessions().await? };
+    for session in sessions.iter().filter(|it| it.timeout.saturating_sub(it.ttl) >= unused_for) {
+        for lock in locks.iter().filter(|it| it.holders[0].session == Some(session.id.0)) {
+            let owner = escape(&lock.holders[0].owner);
+            lines.push(format!("{owner} holds {}, and has sent no renewal lately", lock.id));
+        }
     }
     Ok(lines)
 }
