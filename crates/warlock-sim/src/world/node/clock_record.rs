@@ -28,11 +28,13 @@ pub(in super::super) struct ClockRecord {
     /// The errors of the note on disk, and of the one that the running process found there.
     written: Option<ClockErrors>,
     found: Option<ClockErrors>,
+    /// The disk lacked the newest reading when the process before the running one ended.
+    was_unwritten: bool,
 }
 
 impl ClockRecord {
     pub(in super::super) const fn note_start(&mut self) {
-        self.found = self.written;
+        (self.found, self.was_unwritten) = (self.written, self.unwritten_since.is_some());
     }
 
     /// The disk has the newest reading.
@@ -55,8 +57,9 @@ impl ClockRecord {
         self.errors = errors.filter(|_| time - since > WRITTEN_WITHIN);
     }
 
+    /// Whether the note on disk is outdated, or the one with which the node has started.
     pub(in super::super) const fn is_unwritten(&self) -> bool {
-        self.unwritten_since.is_some()
+        self.unwritten_since.is_some() || self.was_unwritten
     }
 
     /// The last errors that count, if they were measured on this data directory.
