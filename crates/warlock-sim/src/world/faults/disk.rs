@@ -76,6 +76,7 @@ impl World {
     pub(super) fn black_out_later(&mut self, index: NodeIndex) {
         self.trace_node(index, || "has a disk that hangs until the power fails".to_owned());
         self.nodes[index].disk_latency.end_stall_at(self.time + 2 * BLACKOUT_AFTER);
+        self.nodes[index].clock_record.note_step_in_stall();
         self.set_clock(index);
         let at = self.time + self.random.between(BLACKOUT_AFTER, 2 * BLACKOUT_AFTER);
         self.queue.push(at, Event::Mend(Mend::Blackout(index)));

@@ -28,18 +28,27 @@ pub(in super::super) struct ClockRecord {
     /// The errors of the note on disk, and of the one that the running process found there.
     written: Option<ClockErrors>,
     found: Option<ClockErrors>,
+    /// The wall clock was set while the disk hung, and no note has been written since.
+    is_set_in_stall: bool,
     /// The disk lacked the newest reading when the process before the running one ended.
     was_unwritten: bool,
 }
 
 impl ClockRecord {
     pub(in super::super) const fn note_start(&mut self) {
-        (self.found, self.was_unwritten) = (self.written, self.unwritten_since.is_some());
+        self.found = self.written;
+        self.was_unwritten = self.unwritten_since.is_some() || self.is_set_in_stall;
+    }
+
+    /// A node that does not know the log time takes no reading, so only this tells of the step.
+    pub(in super::super) const fn note_step_in_stall(&mut self) {
+        self.is_set_in_stall = true;
     }
 
     /// The disk has the newest reading.
     pub(in super::super) const fn note_written(&mut self, errors: Option<ClockErrors>) {
         (self.errors, self.written, self.unwritten_since) = (errors, errors, None);
+        self.is_set_in_stall = false;
     }
 
     /// The disk lacks the newest reading. The `errors` count again after [`WRITTEN_WITHIN`]: by
