@@ -5,7 +5,6 @@ socket, so threads and tasks share one implementation. TLS works on buffers, bec
 eventlet would tie an `SSLSocket` to one thread.
 """
 
-import _socket
 import os
 import socket
 import ssl
@@ -15,7 +14,7 @@ from typing import Any, NamedTuple
 
 from ..errors import Rejected
 from .login import Node
-from .native import FORKS, Mutex, now
+from .native import FORKS, Mutex, Socket, now
 from .resp import Parser, Push
 from .runtime import Runtime
 
@@ -46,13 +45,9 @@ class Connection:
         self._tls: ssl.SSLObject | None = None
         self._tls_mutex = Mutex()
         self._tls_input, self._tls_output = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._socket = _socket.socket(target.family)
+        self._socket = Socket(target.family)
         self._socket.setblocking(False)
         self.descriptor = self._socket.fileno()
-
-    def __del__(self) -> None:
-        with suppress(AttributeError):
-            self._socket.close()
 
     async def open(self, runtime: Runtime, timeout: float) -> None:
         if self.node.port:

@@ -93,18 +93,21 @@ def poller(*descriptors: int) -> Callable[[float], list[tuple[int, int]]]:
     return wait
 
 
+class Socket(_socket.socket):
+    """Closes without a warning when it is dropped."""
+
+    # A finalizer that is written in Python would swallow a KeyboardInterrupt.
+    __del__ = _socket.socket.close
+
+
 class Alarm:
     """Lets any thread wake the one that waits for a socket."""
 
     def __init__(self) -> None:
-        self._ends = _socket.socketpair()
+        self._ends = [Socket(fileno=end.detach()) for end in _socket.socketpair()]
         for end in self._ends:
             end.setblocking(False)
         self.descriptor = self._ends[1].fileno()
-
-    def __del__(self) -> None:
-        for end in getattr(self, "_ends", ()):
-            end.close()
 
     def ring(self) -> None:
         with suppress(OSError):
