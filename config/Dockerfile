@@ -13,6 +13,7 @@ RUN if [ ! -f Cargo.toml ]; then exit; fi; \
     command -v cargo || { echo "pass --build-arg BUILDER=rust:1.100-bookworm" >&2; exit 1; }; \
     cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-server \
     && cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-admin \
+    && cargo install --locked --profile "$PROFILE" --root target --path crates/warlock-archive \
     && scripts/package --no-archive --programs target/bin \
     && mv target/debian/warlock_*.deb . \
     && rm -r target

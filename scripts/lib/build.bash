@@ -6,8 +6,8 @@
 # from a second jemalloc. This leaves the first.
 test_cargo() { MAKEFLAGS="${MAKEFLAGS:-} C_OBJS= C_SYM_OBJS= C_SYMS= CC_MM=" cargo "$@"; }
 
-# Options of `cargo build` for both programs. There are no examples, but asking for them gives each
-# library the features that the tests use, so the tests compile none again.
+# Options of `cargo build` for warlockd and warlock-admin. There are no examples, but asking for
+# them gives each library the features that the tests use, so the tests compile none again.
 # shellcheck disable=SC2034 # the scripts use it
 readonly PROGRAMS=(--package=warlock-{server,admin} --bins --examples)
 

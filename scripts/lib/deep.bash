@@ -8,8 +8,8 @@ build_unoptimised() { build debug build --workspace --exclude=warlock-sim --bins
 build_optimised() {
     local tests=("${OPTIMISED[@]}" "$INTEGRATION" warlock-sim/it)
     local packages=("${tests[@]%/*}") parts=("${tests[@]#*/}")
-    build deep build --package=warlock-{server,admin} "${packages[@]/#/--package=}" \
-        --bin=warlock{d,-admin,-sim} "${parts[@]/#/--test=}" &&
+    build deep build --package=warlock-{server,admin,archive} "${packages[@]/#/--package=}" \
+        --bin=warlock{d,-admin,-archive,-sim} "${parts[@]/#/--test=}" &&
         build deep build --package=warlock-{server,sim} --tests
 }
 

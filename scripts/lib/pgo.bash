@@ -15,8 +15,12 @@ build() { # flags of rustc...
     read -r -a flags <<<"${RUSTFLAGS:-}"
     flags+=("$@")
     if [[ ${1:-} == -Cprofile-generate* ]]; then bins=(--bin warlockd); fi
-    CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}") \
-        cargo build --locked --profile dist --target "$host" "${bins[@]}" 9>&-
+    local -x CARGO_ENCODED_RUSTFLAGS
+    CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")
+    cargo build --locked --profile dist --target "$host" "${bins[@]}" 9>&-
+    if [[ ${1:-} == -Cprofile-generate* ]]; then return; fi
+    # A build of its own, so that the features of its libraries stay out of warlockd.
+    cargo build --locked --profile dist --target "$host" --package warlock-archive 9>&-
 }
 
 # Sets `profdata`, or `missing` to what the machine lacks.

@@ -4,8 +4,8 @@
 
 servers=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/servers")
 
-server() { # variable that names one already, directory, package, version
-    if [[ -n ${!1:-} || -x $servers/$2/bin/$3 ]]; then return; fi
+server() { # variable that names one already, directory, package, version, optionally its program
+    if [[ -n ${!1:-} || -x $servers/$2/bin/${5:-$3} ]]; then return; fi
     if ! command -v micromamba >/dev/null; then
         echo "setup: there is no micromamba to install $3 $4: set $1, or its tests are skipped"
     elif ! micromamba create --yes --quiet --prefix "$servers/$2" --override-channels \

@@ -64,10 +64,11 @@ require_root() { # name of the script
 use_newer_servers() {
     local pair variable program
     for pair in {REDIS7:redis7,REDIS8:redis8}/bin/redis-server VALKEY:valkey/bin/valkey-server \
-        ETCD:etcd/bin/etcd; do
+        ETCD:etcd/bin/etcd MINIO:minio/bin/minio; do
         variable=${pair%:*}_SERVER program=$target/servers/${pair#*:}
         if [[ -z ${!variable:-} && -x $program ]]; then export "$variable=$program"; fi
     done
+    if [[ -n ${MINIO_SERVER:-} ]]; then PATH=${MINIO_SERVER%/*}:$PATH; fi
 }
 
 # Runs a stage. A failure does not stop the script, so that one run shows every failure.

@@ -56,7 +56,8 @@ build() { # debug or deep, a command of cargo with its options...
 }
 
 build_integration() {
-    build debug build --package=warlock-{server,admin,tests} --bin=warlock{d,-admin} --test=it
+    build debug build --package=warlock-{server,admin,archive,tests} \
+        --bin=warlock{d,-admin,-archive} --test=it
 }
 
 # Builds the programs of the last release. The tests that run them may have no network.
