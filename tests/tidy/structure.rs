@@ -8,8 +8,9 @@ use super::{Findings, SourceFile, files};
 /// The top-level modules of each layered crate, highest first. A module may import only the modules
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
-    ("admin", "commands import cluster machine output cli manual"),
+    ("admin", "shared commands import cluster machine output cli manual"),
     ("apps", "routes registry local rooms yjs objects sockets process limits description"),
+    ("archive", "commands archiver restore catalog store format cli time limits"),
     ("bridge", "listener auth link problem places budget limits"),
     ("etcd", "server services watches commands seats host status limits"),
     (

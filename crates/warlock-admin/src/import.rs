@@ -1,5 +1,5 @@
 //! Imports the files of a Redis, or a running Redis into a cluster. `etcd` imports a running etcd,
-//! and `undo` the keys that a flush has removed.
+//! `backup` converts a backup, and `undo` copies old keys back.
 //!
 //! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into
 //! commands, and `writer` executes them exactly once. A running Redis sends its copy and later
@@ -7,6 +7,7 @@
 //! holds the same two (`files`). All this runs on one blocking thread; the async runtime only shows
 //! the progress and handles signals.
 
+pub(crate) mod backup;
 mod calls;
 mod cluster;
 pub(crate) mod connection;

@@ -4,6 +4,7 @@
 //!
 //! Each module imports only modules below it in this list:
 //!
+//! - `shared`: what `warlock-archive` uses of the others.
 //! - `commands`: one function for each subcommand.
 //! - `import`: copies data from Redis or etcd.
 //! - `cluster`: queries the nodes, finds the master, and judges the cluster's health.
@@ -17,6 +18,7 @@ mod commands;
 mod import;
 mod machine;
 mod output;
+pub mod shared;
 
 use std::process::ExitCode;
 
@@ -27,12 +29,7 @@ pub fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os());
     let mut arguments = match cli::parse(&words) {
         Ok(arguments) => arguments,
-        Err(error) => match output::usage_failure(&error) {
-            Some(failure) if words.iter().any(|word| word == "--json") => {
-                return Output::of_this_process(true).fail(&failure);
-            }
-            Some(_) | None => output::exit_with(&error),
-        },
+        Err(error) => return output::exit_with_usage(&error, &words),
     };
     let output = Output::of_this_process(arguments.json);
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -135,6 +135,32 @@ catalogue! {
         /// A backup was confirmed to a node that has sent none since its start.
         NoBackupSent = "no-backup-sent" => "Confirm the backup to the node that sent it, or take \
             another one.",
+        /// The connection asked for the log or for a base without announcing itself.
+        NotFollowing = "not-following" => "Send `WARLOCK BACKUP FOLLOW` first.",
+        /// The node no longer has this slot in its log.
+        LogTruncated = "log-truncated" => "Ask another node, or begin again with a snapshot.",
+        /// The cluster is already being copied to its maximum number of archives.
+        TooManyArchives = "too-many-archives" => "Stop the archivers of one of them.",
+    }
+    "Failures of warlock-archive" {
+        /// The store cannot be reached, or has failed a request.
+        StoreUnavailable = "store-unavailable" => "Check the URL, the variables of the store, and \
+            the network." see "operating/archive.md#name-a-store",
+        /// The store has refused the credentials, or the bucket or folder does not exist.
+        StoreRefused = "store-refused" => "Create the bucket, and use credentials that may list, \
+            read, write and delete its objects." see "operating/archive.md#name-a-store",
+        /// The folder is empty, or has other files than those of an archive.
+        NotAnArchive = "not-an-archive" => "Check the URL. A new archive needs an empty folder.",
+        /// The key or the recipient is not that of the archive.
+        WrongArchiveKey = "wrong-archive-key" => "Use the key that `warlock-archive setup` made \
+            for this archive, or the recipient that it printed.",
+        /// Several clusters have written to the archive around that time.
+        SeveralClusters = "several-clusters" => "Choose one with `--cluster`.",
+        /// The archive does not have the state of that time.
+        TimeNotArchived = "time-not-archived" => "Pass a time from `warlock-archive list` as `--at`.",
+        /// An object is missing, damaged or foreign, or the replay differs from the cluster.
+        ArchiveDamaged = "archive-damaged" => "Put an intact copy of the object in its place, or \
+            pass another time as `--at`.",
     }
     "Failures of warlock-admin" {
         /// The arguments are valid one by one, but do not fit together or do not fit the cluster.

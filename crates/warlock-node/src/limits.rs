@@ -145,6 +145,22 @@ pub const SNAPSHOT_STREAM_PAUSE: Span = Span::from_millis(1_000);
 /// the file of a snapshot that may be obsolete.
 pub const BACKUPS_MAX: usize = 2;
 
+/// Limit (backups): Archives of one cluster. The archiver of a further one is refused.
+pub const ARCHIVES_MAX: usize = 4;
+
+/// Limit (backups): Time for which nodes report an archive whose archivers have all stopped.
+/// Then they forget it, and keep no log for it.
+pub const ARCHIVE_SILENCE_MAX: Span = Span::from_millis(86_400_000);
+
+/// The longest report of an archiver, in bytes. One note has those of all archives.
+pub const ARCHIVE_REPORT_BYTES_MAX: usize = 8 * 1024;
+
+/// Connections that follow the log of one node. An archiver has two.
+pub(crate) const LOG_FOLLOWERS_MAX: usize = 32;
+
+/// Bytes of the log in one reply to an archiver, unless the first batch is larger.
+pub(crate) const LOG_PART_BYTES: usize = 512 * 1024;
+
 /// How long a backup of a backing Redis waits for the digests of the peers. They come every second.
 pub const BACKUP_HELD_MAX: Span = Span::from_millis(5_000);
 

@@ -1,6 +1,7 @@
 //! What the workers and the state machine tell each other for `INFO`, `SLOWLOG` and `MONITOR`.
 
 pub mod activity;
+pub mod archives;
 pub(crate) mod counters;
 pub(crate) mod histogram;
 pub mod history;

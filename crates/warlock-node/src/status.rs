@@ -1,6 +1,7 @@
 //! What a node knows of its cluster, as `WARLOCK STATUS`, `INFO`, `ROLE` and the status page show
 //! it. The tools read these types too, also from nodes of earlier releases.
 
+mod archive;
 mod etcd;
 mod lease;
 mod membership;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
 
+pub use self::archive::{ArchiveStatus, Archiver};
 pub use self::etcd::EtcdStatus;
 pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
 pub use self::membership::MembershipFacts;
@@ -55,9 +57,11 @@ const fn long_ago() -> Instant {
 }
 
 impl Status {
-    /// Whether this node has data, and lacks no slot that the master is known to have.
+    /// Whether this node has data, and lacks no slot that the master has reported. Until the first
+    /// such report the lag is zero, and means nothing.
     pub(crate) fn is_level(&self) -> bool {
         self.nodes.iter().any(|it| it.id == self.local && it.applied > 0 && it.lag == 0)
+            && self.nodes.iter().all(|it| Some(it.id) != self.master || it.applied > 0)
     }
 
     /// What clients of Redis Sentinel may call the cluster: its name, and that of all examples.

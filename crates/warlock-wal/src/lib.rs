@@ -46,7 +46,7 @@ pub use log::{
     Wal, WalOptions, WalStats,
 };
 pub use snapshot::{
-    AnySnapshot, NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource,
-    SnapshotWriter, Snapshots, open_backup,
+    AnySnapshot, BackupWriter, NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver,
+    SnapshotSource, SnapshotWriter, Snapshots, is_backup, open_backup,
 };
 pub use undo::{Flush, Flushes, UndoFiles, UndoPoint};

@@ -61,6 +61,7 @@ Examples:
   REDISCLI_AUTH=secret warlock-admin --addr new:6379 import redis://old:6379 --follow
   warlock-admin --credentials admin.credentials import rediss://old:6379 --source-ca ca.pem --users
   warlock-admin --addr new:6379 import etcd://old:2379
+  warlock-admin import night.backup --match 'shop:*'
 
 To move a running application from Redis:
   1. Import with --follow, and wait until the progress shows \"level\".

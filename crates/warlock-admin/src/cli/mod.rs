@@ -371,7 +371,7 @@ pub(crate) enum Action {
     #[command(after_help = with_exits(undo::EXAMPLES, "undo", "0    Every selected key is back, or \
         has expired."))]
     Undo(undo::Undo),
-    /// Import an RDB file, an AOF, or the data of a running Redis, Valkey or etcd.
+    /// Import a backup, an RDB file, an AOF, or a running Redis, Valkey or etcd.
     ///
     /// The import copies all databases, with TTLs and values of any size, even if nodes fail
     /// meanwhile. From a server it takes a copy as a replica does, and stores it in TMPDIR. The
@@ -379,6 +379,8 @@ pub(crate) enum Action {
     ///
     /// From etcd it copies one revision with its leases, into a cluster without etcd keys, and
     /// verifies it. The exit status is 10 if clients have changed keys in etcd meanwhile.
+    ///
+    /// With --match it copies keys of a backup into a cluster that serves, and overwrites none.
     #[command(after_help = with_exits(help::IMPORT, "import", "0    Everything was imported, apart \
         from expired keys."))]
     Import(Import),
@@ -568,8 +570,11 @@ pub(crate) struct LockRequest {
 }
 
 #[derive(Clone, Debug, Args)]
+#[command(mut_group("CopyBack", |group| group.requires("pattern").conflicts_with_all([
+    "users", "follow", "replace", "master", "shard", "scan", "verify", "verify_only",
+])))]
 pub(crate) struct Import {
-    /// An RDB file, an AOF or any of its parts, their directory, a pipe, or - for standard input;
+    /// A backup of Warlock, an RDB file, an AOF or any of its parts, their directory, a pipe, or - for standard input;
     /// each may be compressed with gzip. Or a server, a Sentinel or a node of a Redis Cluster, as
     /// HOST:PORT, the path of a Unix socket, or redis://USER:PASSWORD@HOST:PORT, with rediss:// for
     /// TLS. Other users can read the command line, so prefer REDISCLI_AUTH for the password, with
@@ -614,6 +619,8 @@ pub(crate) struct Import {
     /// Only compare, and change nothing.
     #[arg(long, conflicts_with_all = ["follow", "scan", "verify", "users"])]
     pub(crate) verify_only: bool,
+    #[command(flatten, next_help_heading = "Copying keys back from a backup")]
+    pub(crate) back: undo::CopyBack,
 }
 
 #[derive(Clone, Copy, Debug, Args)]

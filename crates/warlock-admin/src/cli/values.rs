@@ -52,7 +52,7 @@ pub(super) fn node(text: &str) -> Result<u16, String> {
 }
 
 /// Parses a time of at least a millisecond, such as `1.5s` or `1m30s`. The default unit is `s`.
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     let time = Some(wait(text)?).filter(|time| time.as_millis() > 0);
     time.ok_or_else(|| "the time must be at least 1ms".to_owned())
 }

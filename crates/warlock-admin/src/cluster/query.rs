@@ -13,7 +13,7 @@ use crate::output::failure::Failure;
 const EXPLANATION_MAX: Duration = Duration::from_millis(300);
 
 /// The command `WARLOCK subcommand`.
-pub(crate) fn warlock(subcommand: &str) -> Command {
+pub fn warlock(subcommand: &str) -> Command {
     Command::new("WARLOCK").arg(subcommand)
 }
 
@@ -53,7 +53,7 @@ pub(crate) async fn explain(failure: Failure, client: &Client) -> Failure {
 }
 
 /// Parses the JSON reply to `subcommand`.
-pub(crate) fn parse<T: DeserializeOwned>(reply: &Value, subcommand: &str) -> Result<T, Failure> {
+pub fn parse<T: DeserializeOwned>(reply: &Value, subcommand: &str) -> Result<T, Failure> {
     let Value::Bulk(text) = reply else { return Err(Failure::unexpected(subcommand)) };
     serde_json::from_slice(text).map_err(|_| Failure::unexpected(subcommand))
 }

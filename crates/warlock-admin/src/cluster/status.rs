@@ -3,8 +3,8 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use warlock_errors::ErrorCode;
 use warlock_node::status::{
-    EtcdStatus, LeaseStatus, LimitUse, MemoryStatus, Role, RollbackStatus, SnapshotProgress,
-    SnapshotStage, State, Trouble,
+    ArchiveStatus, EtcdStatus, LeaseStatus, LimitUse, MemoryStatus, Role, RollbackStatus,
+    SnapshotProgress, SnapshotStage, State, Trouble,
 };
 
 use crate::output::counted;
@@ -37,6 +37,11 @@ pub(crate) struct Status {
     /// Of the node that replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rollback: Option<RollbackStatus>,
+    /// `None` from a node of 0.6.0, which does not know.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) archives: Option<Vec<ArchiveStatus>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backup_age_ms: Option<u64>,
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,

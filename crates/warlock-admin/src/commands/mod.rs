@@ -1,8 +1,10 @@
 //! Dispatches the subcommands.
 
 mod app;
-mod backup;
+mod archives;
+pub(crate) mod backup;
 mod catch_up;
+mod copy_back;
 mod enrol;
 mod kubernetes;
 mod lease;
@@ -13,8 +15,8 @@ mod placement;
 mod quota;
 mod ready;
 mod repeatable;
-mod security;
-mod signals;
+pub(crate) mod security;
+pub(crate) mod signals;
 mod status;
 mod token;
 mod top;
@@ -177,15 +179,11 @@ async fn dispatch(
         Action::App(action) => app::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
         Action::Leave(consent) => change(operator, consent).leave(&arguments.login).await?,
-        Action::Remove { node, consent } => {
-            change(operator, consent).run(&["REMOVE", &node.to_string()]).await?;
-        }
+        Action::Remove { node, consent } => change(operator, consent).of("REMOVE", *node).await?,
         Action::Replace { old, new, consent } => {
             change(operator, consent).run(&["REPLACE", &old.to_string(), &new.to_string()]).await?;
         }
-        Action::Promote { node, consent } => {
-            change(operator, consent).run(&["PROMOTE", &node.to_string()]).await?;
-        }
+        Action::Promote { node, consent } => change(operator, consent).of("PROMOTE", *node).await?,
         Action::Readdress { moves, consent, .. } => {
             return change(operator, consent).readdress_all(moves, arguments).await;
         }
@@ -198,6 +196,9 @@ async fn dispatch(
         }
         Action::Export(export) => return backup::export(&client, &login, export, output).await,
         Action::Verify { file } => return backup::verify(file, output),
+        Action::Import(it) if it.back.pattern.is_some() => {
+            return copy_back::from_backup(it, &client, login, output).await;
+        }
         Action::Import(request) => return import(arguments, login, request, output).await,
         Action::Undo(request) => return undo::undo(request, &client, login, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,

@@ -8,21 +8,21 @@ use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
 /// The signals that ask a program to stop.
-pub(super) const STOPPING: [Signal; 4] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM];
+pub const STOPPING: [Signal; 4] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM];
 
 /// Signals that are caught.
-pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
+pub struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
     /// Leaves ignored signals alone, as under `nohup`, so that children inherit that.
-    pub(super) fn catch(signals: &[Signal]) -> io::Result<Self> {
+    pub fn catch(signals: &[Signal]) -> io::Result<Self> {
         let heeded = signals.iter().filter(|signal| !is_ignored("self", **signal));
         let caught = heeded.map(|it| Ok((*it, unix::signal(SignalKind::from_raw(it.as_raw()))?)));
         caught.collect::<io::Result<_>>().map(Self)
     }
 
     /// The next signal. Safe to cancel.
-    pub(super) async fn next(&mut self) -> Signal {
+    pub async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut streams = self.0.iter_mut();
             let come = streams.find_map(|it| it.1.poll_recv(context).is_ready().then_some(it.0));
@@ -42,6 +42,6 @@ pub(super) fn is_ignored(process: &str, signal: Signal) -> bool {
 }
 
 /// The exit status that a shell reports for a signal.
-pub(super) fn ended_by(signal: i32) -> u8 {
+pub fn ended_by(signal: i32) -> u8 {
     u8::try_from(128 + signal).unwrap_or(u8::MAX)
 }

@@ -15,7 +15,7 @@ use warlock_resp::text::escape;
 
 use super::undo::flushes;
 use super::upgrade::Progress;
-use super::{lease, placement, usage};
+use super::{archives, lease, placement, usage};
 use crate::cluster::health::{Health, Survey};
 use crate::cluster::query::describe;
 use crate::cluster::status::{Node, Status};
@@ -76,6 +76,7 @@ pub(super) async fn status(
     text.extend(status.memory.as_ref().map(memory_summary));
     text.extend(status.etcd.and_then(etcd_summary));
     text.extend(rollback_summary(nodes));
+    text.extend(archives::summary(status));
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));

@@ -5,17 +5,20 @@
 
 mod locate;
 mod manifest;
-mod packing;
+pub(super) mod packing;
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use warlock_node::{Export, ExportOptions};
 use warlock_rdb::{Error, FileInfo, Visitor, read_file};
+use warlock_wal::is_backup;
 
 use self::locate::{Located, locate};
 use self::packing::{Content, is_commands, is_rdb};
+use super::backup::Converted;
 use super::follow::read::{Unit, read_unit};
 use super::follow::sweeps;
 use super::limits::READ_LENGTH;
@@ -62,7 +65,7 @@ impl Files {
             // A file that the shell has opened is found again, with the other parts beside it.
             let path = fs::canonicalize("/dev/stdin").ok();
             return match path.filter(|path| path.is_file() && File::open(path).is_ok()) {
-                Some(path) => Self::at(locate(&path)?),
+                Some(path) => Self::named(&path),
                 None if io::stdin().is_terminal() => Err(unfit(
                     "the standard input is a terminal".to_owned(),
                     "Name a file, or pipe an RDB file into the import.",
@@ -73,9 +76,35 @@ impl Files {
         let path = Path::new(source);
         let found = fs::metadata(path).map_err(|error| unreadable(path, &error))?;
         if found.is_dir() || found.is_file() {
-            return Self::at(locate(path)?);
+            return Self::named(path);
         }
         Self::piped(source, &mut File::open(path).map_err(|error| unreadable(path, &error))?)
+    }
+
+    fn named(path: &Path) -> Result<Self, Failure> {
+        let file = File::open(path).ok().filter(|_| path.is_file());
+        let content = file.and_then(|file| Content::open(path, file).ok());
+        match content.filter(|it| is_backup(&it.head)) {
+            Some(content) => Self::of_backup(path, content),
+            None => Self::at(locate(path)?),
+        }
+    }
+
+    /// The keys of a backup. What else it has is reported as left out.
+    fn of_backup(path: &Path, content: Content<'_>) -> Result<Self, Failure> {
+        let options = ExportOptions { is_for_undo: false, ..ExportOptions::UNDO };
+        let Converted { file, export: Export { exported, .. } } =
+            Converted::of(content, path, options)?;
+        let (name, losses) = (path.display().to_string(), exported.losses());
+        let losses = losses.iter().map(|it| it.text.split(':').next().unwrap_or_default());
+        let warnings = losses.map(|it| format!("only a restore brings back the backup's {it}"));
+        let gaps = [
+            exported.lacks_keys().then_some(Reason::OnlyRestored),
+            exported.has_import_marker.then_some(Reason::UnfinishedImport),
+        ];
+        let gaps = gaps.into_iter().flatten().map(|reason| (reason, name.clone())).collect();
+        let parts = vec![Part { path: path.into(), file, commands: 0..0 }];
+        Ok(Self { name, has_manifest: false, parts, warnings: warnings.collect(), gaps })
     }
 
     fn at(
@@ -101,6 +130,9 @@ impl Files {
         if content.head.is_empty() {
             let next = "Look for an error of the command that writes into it.";
             return Err(unfit("the pipe is empty".to_owned(), next));
+        }
+        if is_backup(&content.head) {
+            return Self::of_backup(Path::new(shown), content);
         }
         if is_commands(&content.head) {
             return Err(unfit(

@@ -213,9 +213,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let next = match &error {
             Error::Io(error) => return super::read_failed(error),
-            Error::NotRdb => {
-                "Name the dump.rdb or AOF of a Redis; a Warlock backup is for `warlockd restore`."
-            }
+            Error::NotRdb => "Name the dump.rdb or AOF of a Redis, or a backup of Warlock.",
             Error::SlotImport => "Import when the migration of slots has ended.",
             Error::UnknownType(_) | Error::Unsupported(_) => {
                 "Import from the running server with --scan, which can skip what it does not know."

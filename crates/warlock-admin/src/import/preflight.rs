@@ -44,7 +44,8 @@ pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Resu
             code: ErrorCode::ImportFailed,
             message: format!("the cluster is not empty: it holds {}", counted(keys, "key")),
             next: "--replace overwrites those that the source has too, and keeps the others; \
-                   `exec FLUSHALL` with the same --addr deletes all.",
+                   `exec FLUSHALL` with the same --addr deletes all. From a backup, --match \
+                   copies keys without overwriting any.",
         }),
     }
 }

@@ -27,19 +27,22 @@ const NODE_USER: &str = "warlock";
 
 /// Where the files of the machine's node are.
 #[derive(Clone, Debug)]
-pub(crate) struct Machine {
+pub struct Machine {
     stand_in: Option<PathBuf>,
 }
 
 /// The numbers of a user and its group.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Account {
-    pub(crate) user: u32,
-    pub(crate) group: u32,
+pub struct Account {
+    /// The user id.
+    pub user: u32,
+    /// The group id.
+    pub group: u32,
 }
 
 impl Machine {
-    pub(crate) fn this() -> Self {
+    /// The machine of this process.
+    pub fn this() -> Self {
         Self { stand_in: env::var_os(STAND_IN).filter(|it| !it.is_empty()).map(PathBuf::from) }
     }
 
@@ -47,7 +50,8 @@ impl Machine {
         self.stand_in.is_none()
     }
 
-    pub(crate) fn settings_directory(&self) -> PathBuf {
+    /// The directory of the settings.
+    pub fn settings_directory(&self) -> PathBuf {
         self.path("etc/warlock")
     }
 
@@ -66,8 +70,13 @@ impl Machine {
         Some((file, member))
     }
 
+    /// The data directory of the member on this machine, or else the default.
+    pub fn data_dir(&self) -> PathBuf {
+        self.member().map_or_else(|| self.default_data_dir(), |(it, _)| it.settings.data_dir)
+    }
+
     /// The user `warlock`, if the machine has one.
-    pub(crate) fn node_account(&self) -> Option<Account> {
+    pub fn node_account(&self) -> Option<Account> {
         let number = |flag| {
             let output = Command::new("id").args([flag, NODE_USER]).output().ok()?;
             String::from_utf8(output.stdout).ok()?.trim().parse().ok()
@@ -94,11 +103,7 @@ pub(crate) fn warlockd() -> PathBuf {
 }
 
 /// Replaces a file atomically and durably.
-pub(crate) fn write_file(
-    path: &Path,
-    content: &impl AsRef<[u8]>,
-    mode: u32,
-) -> Result<(), Failure> {
+pub fn write_file(path: &Path, content: &impl AsRef<[u8]>, mode: u32) -> Result<(), Failure> {
     let write = || {
         let directory = path.parent().unwrap_or(Path::new("."));
         let mut draft = tempfile::Builder::new().suffix(".tmp").tempfile_in(directory)?;
@@ -113,7 +118,7 @@ pub(crate) fn write_file(
 
 /// Creates a directory and its parents, which everybody may enter whatever the umask is. Returns
 /// those that were missing, the innermost first.
-pub(crate) fn create_directories(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+pub fn create_directories(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     let missing = path.ancestors().take_while(|it| !it.exists()).map(Path::to_owned);
     let missing = Vec::from_iter(missing);
     for directory in missing.iter().rev() {

@@ -1,4 +1,4 @@
-//! The systemd unit `warlockd.service`.
+//! The systemd units of the node and of its archiver.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -10,17 +10,16 @@ use warlock_errors::ErrorCode;
 use super::{Machine, create_directories, write_file};
 use crate::output::failure::Failure;
 
-const UNIT: &str = "warlockd.service";
-const DROP_IN_DIRECTORY: &str = "/etc/systemd/system/warlockd.service.d";
+const NODE_UNIT: &str = "warlockd.service";
 const DROP_IN: &str = "warlock-admin-data-dir.conf";
 
-/// The unit of a machine that runs systemd, and has it installed.
+/// A unit of a machine that runs systemd, and has it installed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Unit(());
+pub struct Unit(&'static str);
 
-/// What the node of the unit is doing.
+/// What the process of a unit is doing.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Activity {
+pub enum Activity {
     /// It runs, or is about to. The text is its own status.
     Running(String),
     /// It has exited with this status, and left this text.
@@ -28,62 +27,78 @@ pub(crate) enum Activity {
 }
 
 impl Unit {
+    /// The unit of the node.
     pub(crate) fn on(machine: &Machine) -> Result<Option<Self>, Failure> {
+        Self::named(NODE_UNIT, machine)
+    }
+
+    /// The unit with this name, if the machine has it.
+    pub fn named(name: &'static str, machine: &Machine) -> Result<Option<Self>, Failure> {
         if !machine.is_real() || !Path::new("/run/systemd/system").is_dir() {
             return Ok(None);
         }
-        match systemctl(&["show", "--value", "--property=LoadState", UNIT])?.trim() {
-            "loaded" => Ok(Some(Self(()))),
+        match systemctl(&["show", "--value", "--property=LoadState", name])?.trim() {
+            "loaded" => Ok(Some(Self(name))),
             "not-found" => Ok(None),
-            state => Err(Failure::new(ErrorCode::Refused, format!("{UNIT} is {state}"))
-                .advise("See `systemctl status warlockd`, and unmask or correct the unit.")),
+            state => Err(Failure::new(ErrorCode::Refused, format!("{name} is {state}"))
+                .advise("See `systemctl status` of that unit, and unmask or correct it.")),
         }
     }
 
     /// Lets the node write to its data directory. The node waits for a late volume itself:
     /// `RequiresMountsFor=` would leave the unit stopped after a mount that has failed once.
     pub(crate) fn allow(self, machine: &Machine, data_dir: &Path) -> Result<(), Failure> {
-        let path = Path::new(DROP_IN_DIRECTORY).join(DROP_IN);
-        if data_dir == machine.default_data_dir() {
-            let _absent = fs::remove_file(path);
+        let origin = "warlock-admin init or join, for the data_dir of the settings";
+        let other = Some(data_dir).filter(|it| *it != machine.default_data_dir());
+        self.set_writable((DROP_IN, origin), other)
+    }
+
+    /// Writes or removes a drop-in that lets the unit write to `directory`.
+    pub fn set_writable(
+        self,
+        (drop_in, origin): (&str, &str),
+        directory: Option<&Path>,
+    ) -> Result<(), Failure> {
+        let drop_ins = Path::new("/etc/systemd/system").join(format!("{}.d", self.0));
+        let Some(directory) = directory else {
+            let _absent = fs::remove_file(drop_ins.join(drop_in));
             return Ok(());
-        }
-        let quoted = format!("\"-{}\"", data_dir.display()).replace('%', "%%");
-        let text = format!(
-            "# Written by warlock-admin init or join, for the data_dir of the settings.\n\
-             [Service]\nReadWritePaths={quoted}\n"
-        );
-        create_directories(Path::new(DROP_IN_DIRECTORY))?;
-        write_file(&path, &text, 0o644)
+        };
+        let quoted = format!("\"-{}\"", directory.display()).replace('%', "%%");
+        let text = format!("# Written by {origin}.\n[Service]\nReadWritePaths={quoted}\n");
+        create_directories(&drop_ins)?;
+        write_file(&drop_ins.join(drop_in), &text, 0o644)
     }
 
     /// Enables the unit, which also reads its drop-ins again, and starts it.
-    pub(crate) fn enable(self) -> Result<(), Failure> {
-        systemctl(&["enable", UNIT])?;
+    pub fn enable(self) -> Result<(), Failure> {
+        systemctl(&["enable", self.0])?;
         systemctl(&["daemon-reload"])?;
         self.start()
     }
 
-    /// Does not wait for the node, and leaves one that runs alone.
+    /// Does not wait for the process, and leaves one that runs alone.
     pub(crate) fn start(self) -> Result<(), Failure> {
-        systemctl(&["start", "--no-block", UNIT]).map(drop)
+        systemctl(&["start", "--no-block", self.0]).map(drop)
     }
 
-    pub(crate) fn stop(self) -> Result<(), Failure> {
-        systemctl(&["stop", UNIT]).map(drop)
+    /// Stops the unit, and waits for that.
+    pub fn stop(self) -> Result<(), Failure> {
+        systemctl(&["stop", self.0]).map(drop)
     }
 
     pub(crate) fn disable(self) -> Result<(), Failure> {
-        systemctl(&["disable", UNIT]).map(drop)
+        systemctl(&["disable", self.0]).map(drop)
     }
 
     pub(crate) fn has_backup_timer(self) -> bool {
         systemctl(&["is-enabled", "warlock-backup.timer"]).is_ok()
     }
 
-    pub(crate) fn activity(self) -> Result<Activity, Failure> {
+    /// What its process is doing.
+    pub fn activity(self) -> Result<Activity, Failure> {
         let names = "--property=Job,ActiveState,SubState,ExecMainStatus,StatusText";
-        systemctl(&["show", names, UNIT]).map(|text| Activity::parse(&text))
+        systemctl(&["show", names, self.0]).map(|text| Activity::parse(&text))
     }
 }
 

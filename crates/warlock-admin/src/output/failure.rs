@@ -5,32 +5,33 @@ use warlock_errors::{AdminExit, ErrorCode, Phrase, split_reply};
 
 /// A failed command.
 #[derive(Debug)]
-pub(crate) struct Failure {
-    pub(crate) code: ErrorCode,
+pub struct Failure {
+    /// Identifies the failure for scripts.
+    pub code: ErrorCode,
     /// What happened.
-    pub(crate) message: String,
+    pub message: String,
     /// What to do about it.
-    pub(crate) next: &'static str,
+    pub next: &'static str,
 }
 
 impl Failure {
     /// A failure whose advice is the remedy of its code.
-    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), next: code.remedy() }
     }
 
     /// Replaces the advice with one that fits the situation better.
-    pub(crate) fn advise(self, next: &'static str) -> Self {
+    pub fn advise(self, next: &'static str) -> Self {
         Self { next, ..self }
     }
 
     /// The node's reply to `command` does not have the expected form.
-    pub(crate) fn unexpected(command: &str) -> Self {
+    pub fn unexpected(command: &str) -> Self {
         Self::new(ErrorCode::UnexpectedReply, format!("unexpected reply to {command}"))
     }
 
     /// Whether the login was refused, or the user lacks a right. Waiting does not help.
-    pub(crate) fn is_denied(&self) -> bool {
+    pub fn is_denied(&self) -> bool {
         self.class().1 == AdminExit::Denied
     }
 
@@ -40,6 +41,7 @@ impl Failure {
         match self.code {
             ErrorCode::InvalidUsage | ErrorCode::InvalidCredentials => ("usage", AdminExit::Usage),
             ErrorCode::CannotConnect
+            | ErrorCode::StoreUnavailable
             | ErrorCode::NoMajority
             | ErrorCode::NotWarlock
             | ErrorCode::TlsUnavailable

@@ -9,8 +9,10 @@ pub(crate) mod reply;
 mod table;
 
 use std::env;
+use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::json;
@@ -27,11 +29,15 @@ use warlock_terminal::wrap::{terminal_width, wrap};
 /// The width of help that goes into a pipe, unless `COLUMNS` or standard error tells another.
 const HELP_WIDTH: usize = 100;
 
+/// Time between two reports of the progress on a terminal, and in a log.
+const PROGRESS_APART: Duration = Duration::from_millis(200);
+const LINES_APART: Duration = Duration::from_secs(5);
+
 /// Results go to stdout, everything else to stderr.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Output {
+pub struct Output {
     /// Whether to print one JSON object instead of text.
-    pub(crate) json: bool,
+    pub json: bool,
     /// Whether stdout is a terminal.
     pub(crate) terminal: bool,
     colour: bool,
@@ -43,7 +49,7 @@ pub(crate) struct Output {
 
 impl Output {
     /// Inspects the standard streams. `NO_COLOR` with any value turns colours off.
-    pub(crate) fn of_this_process(json: bool) -> Self {
+    pub fn of_this_process(json: bool) -> Self {
         let terminal = io::stdout().is_terminal();
         let progress = !json && io::stderr().is_terminal();
         Self {
@@ -56,7 +62,7 @@ impl Output {
     }
 
     /// Writes to stdout. A closed pipe is not an error: its reader has read enough.
-    pub(crate) fn print(&self, text: &[u8]) {
+    pub fn print(&self, text: &[u8]) {
         let mut stdout = io::stdout().lock();
         let _closed = stdout.write_all(text).and_then(|()| stdout.flush());
     }
@@ -70,7 +76,7 @@ impl Output {
     }
 
     /// Writes text for people to stdout, with lines that fit the terminal.
-    pub(crate) fn print_text(&self, text: &str) {
+    pub fn print_text(&self, text: &str) {
         self.print_styled(&escape_lines(text));
     }
 
@@ -84,7 +90,7 @@ impl Output {
     }
 
     /// Writes the result: `object` with `--json`, and `text` otherwise.
-    pub(crate) fn show(&self, object: &impl Serialize, text: &str) {
+    pub fn show(&self, object: &impl Serialize, text: &str) {
         if self.json { self.print_json(object) } else { self.print_text(text) }
     }
 
@@ -108,11 +114,31 @@ impl Output {
     }
 
     /// Shows the progress on a terminal, as one line that the next call replaces.
-    pub(crate) fn progress(&self, text: &str) {
+    pub fn progress(&self, text: &str) {
         if self.progress {
             // A line that wrapped could not be replaced by the next.
             let _closed = write!(io::stderr(), "\r\x1b[2K\x1b[?7l{}\x1b[?7h", escape(text));
         }
+    }
+
+    /// Returns a function that shows a count now and then: as the progress on a terminal, and
+    /// otherwise as a lasting line.
+    pub fn meter(self, text: impl Fn(u64) -> String) -> impl FnMut(u64) {
+        let mut shown = Instant::now();
+        move |count| {
+            if shown.elapsed() >= if self.progress { PROGRESS_APART } else { LINES_APART } {
+                shown = Instant::now();
+                match self.progress {
+                    true => self.progress(&text(count)),
+                    false => self.remark(&text(count), &json!({ "progress": text(count) })),
+                }
+            }
+        }
+    }
+
+    /// Writes a warning to stderr.
+    pub fn warn(&self, message: &str) {
+        self.remark(&format!("warning: {message}"), &json!({ "warning": message }));
     }
 
     /// Whether [`progress`](Self::progress) shows anything.
@@ -121,14 +147,14 @@ impl Output {
     }
 
     /// Writes a lasting line to stderr: `object` with `--json`, and `text` otherwise.
-    pub(crate) fn remark(&self, text: &str, object: &serde_json::Value) {
+    pub fn remark(&self, text: &str, object: &serde_json::Value) {
         self.progress_end();
         let line = if self.json { json_line(object) } else { for_stderr(&format!("{text}\n")) };
         let _closed = io::stderr().write_all(line.as_bytes());
     }
 
     /// Removes the line of the last progress.
-    pub(crate) fn progress_end(&self) {
+    pub fn progress_end(&self) {
         self.progress("");
     }
 
@@ -140,7 +166,7 @@ impl Output {
     }
 
     /// Reports a failure, and returns its exit status.
-    pub(crate) fn fail(&self, failure: &Failure) -> ExitCode {
+    pub fn fail(&self, failure: &Failure) -> ExitCode {
         let (Failure { code, message, next }, (kind, exit)) = (failure, failure.class());
         let text = if self.json {
             json_line(
@@ -161,8 +187,18 @@ pub(crate) fn usage_failure(error: &clap::Error) -> Option<Failure> {
     Some(Failure::new(ErrorCode::InvalidUsage, message.trim_end()))
 }
 
+/// Reports a command line that clap has not parsed, as JSON if its `words` ask for that.
+pub fn exit_with_usage(error: &clap::Error, words: &[OsString]) -> ExitCode {
+    match usage_failure(error) {
+        Some(failure) if words.iter().any(|word| word == "--json") => {
+            Output::of_this_process(true).fail(&failure)
+        }
+        Some(_) | None => exit_with(error),
+    }
+}
+
 /// Prints the help or the usage error of the command line, and ends the process.
-pub(crate) fn exit_with(error: &clap::Error) -> ! {
+fn exit_with(error: &clap::Error) -> ! {
     let text = |is_terminal: bool| usage::render(error, is_terminal && allows_colour());
     if error.use_stderr() {
         let text = wrap(&text(io::stderr().is_terminal()), terminal_width(io::stderr()));
@@ -197,7 +233,7 @@ pub(crate) fn known(text: &Option<String>) -> &str {
 }
 
 /// A count with its noun, such as `1 slot` or `2 slots`.
-pub(crate) fn counted(count: u64, noun: &str) -> String {
+pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -207,11 +243,22 @@ pub(crate) fn failures(count: u64) -> String {
 }
 
 /// A size with a binary unit, such as `1.5 MiB`.
-pub(crate) fn bytes(bytes: u64) -> String {
+pub fn bytes(bytes: u64) -> String {
     let (size, unit) = match bytes.max(1).ilog2() / 10 {
         0 | 1 => (1 << 10, "KiB"),
         2 => (1 << 20, "MiB"),
         _ => (1 << 30, "GiB"),
     };
     format!("{:.1} {unit}", bytes as f64 / f64::from(size))
+}
+
+/// A length of time in its largest unit that gives at least two digits, such as `90 s`.
+pub fn time_span(millis: u64) -> String {
+    match millis / 1000 {
+        0..10 => format!("{:.1} s", millis as f64 / 1000.0),
+        seconds @ 10..600 => format!("{seconds} s"),
+        seconds @ 600..36_000 => format!("{} min", seconds / 60),
+        seconds @ 36_000..864_000 => format!("{} hours", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
 }

@@ -29,6 +29,8 @@ pub enum NoteKind {
     Operation = 7,
     /// Its reply.
     Outcome = 8,
+    /// What the sender knows of archives and backups, as JSON.
+    Archives = 9,
 }
 
 /// One note.
@@ -64,6 +66,7 @@ impl Note {
             NoteKind::Report,
             NoteKind::Operation,
             NoteKind::Outcome,
+            NoteKind::Archives,
         ];
         let kind = kinds.into_iter().find(|it| *it as u8 == first)?;
         Some(Self { kind, body: bytes.slice(1..) })

@@ -6,6 +6,8 @@ use warlock_resp::Request;
 
 use super::replies::NO_MASTER;
 use super::worker::ConnectionId;
+use crate::limits::ARCHIVE_REPORT_BYTES_MAX;
+use crate::status::ArchiveStatus;
 
 /// The connection that waits for the reply to an operation, with the index of its worker.
 pub(crate) type Client = (usize, ConnectionId);
@@ -43,6 +45,23 @@ pub enum Operation {
     },
     /// Count the last snapshot that was read to its end as a backup: its taker has stored it.
     ConfirmBackup,
+    /// Serve an archiver.
+    Archive(ArchiveRequest),
+}
+
+/// What an archiver asks of a node. These are forms of `WARLOCK BACKUP`, and need its rights.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ArchiveRequest {
+    /// Permit [`Self::Base`] and [`Self::Log`] on this connection.
+    Follow,
+    /// Describe the applied state.
+    Head,
+    /// Take a snapshot, as [`Operation::Backup`] does.
+    Base,
+    /// Read decided batches from this slot on.
+    Log(Slot),
+    /// Record the progress of an archiver, and say whose turn it is.
+    Report(Box<ArchiveStatus>),
 }
 
 /// A membership change as an operator requests it.
@@ -124,6 +143,7 @@ impl Operation {
             | Self::FinishUpgrade
             | Self::Reset
             | Self::Backup => true,
+            Self::Archive(request) => matches!(request, ArchiveRequest::Follow),
             // The member that admits a node records that.
             Self::Join { .. } | Self::Save | Self::BackupPart { .. } | Self::ConfirmBackup => false,
         }
@@ -207,15 +227,30 @@ fn operation(verb: &[u8], rest: &[&[u8]]) -> Result<Option<Operation>, String> {
             Operation::Join { address: address(at)?, observer: true }
         }
         (b"BACKUP", []) => Operation::Backup,
-        (b"BACKUP", [word]) if word.eq_ignore_ascii_case(b"CONFIRM") => Operation::ConfirmBackup,
-        (b"BACKUP", [slot, offset]) => {
-            let slot = number(slot).filter(|slot| *slot > 0).map(Slot::new).ok_or(SYNTAX)?;
-            Operation::BackupPart { slot, offset: number(offset).ok_or(SYNTAX)? }
-        }
+        (b"BACKUP", [word, rest @ ..]) => backup(word, rest).ok_or(SYNTAX)?,
         (b"RESET", []) => Operation::Reset,
         (b"UPGRADE", [word]) if word.eq_ignore_ascii_case(b"FINISH") => Operation::FinishUpgrade,
-        (b"TRANSFER" | b"JOIN" | b"BACKUP" | b"RESET" | b"UPGRADE", _) => return Err(SYNTAX.into()),
+        (b"TRANSFER" | b"JOIN" | b"RESET" | b"UPGRADE", _) => return Err(SYNTAX.into()),
         _ => return Ok(None),
+    }))
+}
+
+/// Parses the arguments of `WARLOCK BACKUP`.
+fn backup(word: &[u8], rest: &[&[u8]]) -> Option<Operation> {
+    let slot = |word| number(word).filter(|slot| *slot > 0).map(Slot::new);
+    Some(Operation::Archive(match (&word.to_ascii_uppercase()[..], rest) {
+        (b"CONFIRM", []) => return Some(Operation::ConfirmBackup),
+        (b"FOLLOW", []) => ArchiveRequest::Follow,
+        (b"HEAD", []) => ArchiveRequest::Head,
+        (b"BASE", []) => ArchiveRequest::Base,
+        (b"LOG", [from]) => ArchiveRequest::Log(slot(from)?),
+        (b"REPORT", [json]) if json.len() <= ARCHIVE_REPORT_BYTES_MAX => {
+            ArchiveRequest::Report(serde_json::from_slice(json).ok()?)
+        }
+        (_, [offset]) => {
+            return Some(Operation::BackupPart { slot: slot(word)?, offset: number(offset)? });
+        }
+        _ => return None,
     }))
 }
 
@@ -361,10 +396,23 @@ mod tests {
             "WARLOCK BACKUP 7",
             "WARLOCK BACKUP 0 0",
             "WARLOCK BACKUP 7 x",
+            "WARLOCK BACKUP LOG",
+            "WARLOCK BACKUP LOG 0",
+            "WARLOCK BACKUP REPORT 7",
         ] {
             let error = parse(wrong).unwrap().unwrap_err();
             assert!(error.starts_with("ERR "), "{wrong}: {error}");
         }
+    }
+
+    #[test]
+    fn the_report_of_an_archiver_is_limited() {
+        let report = |length: usize| {
+            let id = "x".repeat(length - r#"{"id":""}"#.len());
+            parse(&format!(r#"WARLOCK BACKUP REPORT {{"id":"{id}"}}"#)).unwrap()
+        };
+        assert!(report(ARCHIVE_REPORT_BYTES_MAX).is_ok());
+        assert!(report(ARCHIVE_REPORT_BYTES_MAX + 1).is_err());
     }
 
     #[test]

@@ -16,6 +16,7 @@ pub(crate) mod proof;
 pub(crate) mod queries;
 pub(crate) mod recovery;
 pub(crate) mod rejection;
+pub(crate) mod roll_forward;
 pub(crate) mod starts;
 pub(crate) mod succession;
 pub(crate) mod token;

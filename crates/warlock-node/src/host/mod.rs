@@ -15,6 +15,7 @@
 //! The methods of [`Host`] handle the inputs that concern several parts.
 
 mod applying;
+mod archiving;
 mod effect;
 mod facts;
 mod health;
@@ -55,7 +56,7 @@ use crate::cluster::queries::Queries;
 use crate::health::heap::MachineMemory;
 use crate::health::overview::Overview;
 use crate::scheduler::Occasion;
-use crate::snapshot::job::SnapshotJob;
+use crate::snapshot::job::{Downloader, SnapshotJob};
 use crate::snapshot::policy::LogUse;
 use crate::snapshot::undo::order::UndoLimits;
 
@@ -195,9 +196,7 @@ impl Host {
             }
             WorkerRequest::Forget { worker, connection } => {
                 self.operating.forget((worker, connection));
-                out.extend(
-                    self.snapshots.backups.forget((worker, connection)).map(Effect::Snapshot),
-                );
+                out.extend(self.snapshots.forget((worker, connection)).map(Effect::Snapshot));
                 self.proposing.cancel_upload(now, &self.health.overview, worker, connection, out);
                 self.proposing.replication.forget(worker, connection);
             }
@@ -242,6 +241,7 @@ impl Host {
             Notice::RoundTrips(round_trips) => self.health.overview.note_round_trips(round_trips),
             Notice::SnapshotWanted => self.snapshots.policy.want(),
             Notice::ReadLog { to, from, bytes } if from >= self.snapshots.log.start() => {
+                let to = Downloader::Peer(to);
                 out.push(Effect::Snapshot(SnapshotJob::ReadLog { to, from, bytes }));
             }
             Notice::ReadLog { to, from, .. } => {
@@ -286,6 +286,7 @@ impl Host {
             }
             NoteKind::ReportWanted => self.health.send_report(from, out),
             NoteKind::Report => self.health.note_report(now, from, &note.body),
+            NoteKind::Archives => self.learn_of_archives(now, &note.body),
             NoteKind::Operation => {
                 let checks = self.health.checks(now, &self.runner);
                 self.operating.serve_relayed(&self.health.overview, &checks, from, &note.body, out);
@@ -326,6 +327,7 @@ impl Host {
         self.uses.share(now, &self.health, out);
         self.uses.learn(now, &self.health, self.runner.applied(), out);
         self.health.sample_activity(now, out);
+        self.share_archives(now, false, out);
         self.operating.expire(now, out);
         self.pursue_floor(now, out);
         self.with_queries(now, out, Queries::handle_tick);
@@ -337,6 +339,7 @@ impl Host {
             out.push(Effect::Leader(ToLeader::Transfer(None)));
         }
         self.saving().expire_transfers(now, out);
+        out.extend(self.snapshots.followers.expire(now).map(Effect::Snapshot));
         out.extend(self.after_gap.next_read(self.runner.applied()).map(Effect::Snapshot));
         self.check_health(now, log, out);
         self.saving().compact(now, log, ballot, out);

@@ -174,11 +174,8 @@ impl Host {
                 self.snapshots.backups.begin_save(client, self.applied());
                 self.snapshots.policy.want();
             }
-            Operation::Backup => {
-                self.check_saving()?;
-                self.snapshots.backups.begin_backup(client, self.applied())?;
-                self.snapshots.policy.want();
-            }
+            Operation::Backup => self.begin_backup(client)?,
+            Operation::Archive(request) => self.serve_archiver(now, client, request, out)?,
             Operation::BackupPart { slot, offset } => {
                 // The difference may have been found after the snapshot was taken.
                 self.health.check_state()?;
@@ -187,7 +184,11 @@ impl Host {
                 ));
             }
             Operation::ConfirmBackup => {
-                self.snapshots.backups.confirm(&self.shared.counters.activity.last_backup_us)?;
+                let activity = &self.shared.counters.activity;
+                let sent_us = self.snapshots.backups.confirm(&activity.last_backup_us)?;
+                let age_ms = self.shared.date_us(now).saturating_sub(sent_us) / 1000;
+                activity.archives.lock().note_backup(now, age_ms);
+                self.share_archives(now, true, out);
                 return Ok(Some(r#"{"backup":"confirmed"}"#));
             }
         }
@@ -255,8 +256,15 @@ impl Host {
         Ok(())
     }
 
+    pub(super) fn begin_backup(&mut self, client: Client) -> Result<(), OperatorError> {
+        self.check_saving()?;
+        self.snapshots.backups.begin_backup(client, self.applied())?;
+        self.snapshots.policy.want();
+        Ok(())
+    }
+
     /// Checks that a snapshot can be taken for a client.
-    fn check_saving(&self) -> Result<(), OperatorError> {
+    pub(super) fn check_saving(&self) -> Result<(), OperatorError> {
         if self.applied() == Slot::FIRST {
             let message = "there is nothing to back up: this node has no data";
             return Err(OperatorError::refused(ErrorCode::NothingToBackUp, message));

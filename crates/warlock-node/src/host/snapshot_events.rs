@@ -5,7 +5,7 @@ use warlock_paxos::{Instant, NodeId, SnapshotChunk};
 use super::operating::answer;
 use super::{Effect, Host, count};
 use crate::api::roles::ToReplica;
-use crate::snapshot::job::{SnapshotEvent, no_snapshot};
+use crate::snapshot::job::{Downloader, SnapshotEvent, no_snapshot};
 use crate::snapshot::policy::LogUse;
 
 impl Host {
@@ -43,7 +43,10 @@ impl Host {
                 self.snapshots.log.note_damaged(slot);
                 self.saving().deliver(now, to, no_snapshot(slot), out);
             }
-            SnapshotEvent::LogRead { to, from, batches } => {
+            SnapshotEvent::LogRead { to: Downloader::Client(worker, id), from, batches } => {
+                self.ship((worker, id), from, &batches, out);
+            }
+            SnapshotEvent::LogRead { to: Downloader::Peer(to), from, batches } => {
                 let bytes = batches.iter().map(|batch| batch.as_bytes().len() as u64).sum();
                 count(&self.shared.counters.log_sent_bytes, bytes);
                 out.push(Effect::Replica(ToReplica::LogRead { to, from, batches }));

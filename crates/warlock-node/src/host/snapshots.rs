@@ -10,12 +10,14 @@ use warlock_wal::SnapshotMeta;
 use super::health::Health;
 use super::operating::answer;
 use super::{Effect, Host, HostOptions, count};
+use crate::api::operations::Client;
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::Shared;
 use crate::apply::machine::Machine;
 use crate::apply::runner::BatchRunner;
 use crate::snapshot::backups::Backups;
 use crate::snapshot::job::{Downloader, SnapshotJob, no_snapshot};
+use crate::snapshot::log_shipping::LogFollowers;
 use crate::snapshot::policy::{LogUse, SnapshotPolicy};
 use crate::snapshot::retention::LogRetention;
 use crate::snapshot::transfers::Transfers;
@@ -30,6 +32,7 @@ pub(super) struct Snapshots {
     pub(super) log: LogRetention,
     pub(super) transfers: Transfers,
     pub(super) backups: Backups,
+    pub(super) followers: LogFollowers,
     pub(super) flushes: FlushWatch,
 }
 
@@ -74,8 +77,14 @@ impl Snapshots {
             log: LogRetention::new(applied, fallback, options.log_start),
             transfers: Transfers::default(),
             backups: Backups::default(),
+            followers: LogFollowers::default(),
             flushes,
         }
+    }
+
+    /// Forgets a client that has left, and returns the job that closes its files.
+    pub(super) fn forget(&mut self, client: Client) -> Option<SnapshotJob> {
+        self.backups.forget(client).or(self.followers.forget(client))
     }
 
     /// Records the flushes of the batch that `machine` has just applied.
@@ -91,7 +100,7 @@ impl Snapshots {
 
 impl Host {
     pub(super) fn saving(&mut self) -> Saving<'_> {
-        let Snapshots { policy, write_backs, log, transfers, backups, flushes } =
+        let Snapshots { policy, write_backs, log, transfers, backups, flushes, .. } =
             &mut self.snapshots;
         Saving {
             policy,
@@ -343,15 +352,17 @@ impl Saving<'_> {
         }
     }
 
-    /// Drops the log that two snapshots cover. What reachable peers need is kept, unless the log is
-    /// too large or the disk nearly full.
+    /// Drops the log that two snapshots cover. What reachable peers and archives need is kept,
+    /// unless the log is too large or the disk nearly full (V2).
     pub(super) fn truncate(&mut self, now: Instant, log: LogUse, out: &mut Vec<Effect>) {
         let lagging = self.health.overview.lowest_needed(now, self.log.start());
-        let for_peers = lagging.into_iter().chain(self.transfers.lowest_slot());
-        let for_peers =
-            for_peers.filter(|_| self.policy.may_keep(log, self.shared.store.used_bytes()));
+        let archives = &self.shared.counters.activity.archives;
+        let archived = archives.lock().lowest_needed(now, self.log.start());
+        let for_others = lagging.into_iter().chain(self.transfers.lowest_slot()).chain(archived);
+        let for_others =
+            for_others.filter(|_| self.policy.may_keep(log, self.shared.store.used_bytes()));
         let needed =
-            for_peers.chain(self.write_backs.needed(now)).chain(self.flushes.needed()).min();
+            for_others.chain(self.write_backs.needed(now)).chain(self.flushes.needed()).min();
         let needed = needed.filter(|_| !self.health.capacity.is_disk_short());
         out.extend(self.log.truncate(needed).map(Effect::Truncate));
     }

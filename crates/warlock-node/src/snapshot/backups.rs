@@ -154,14 +154,14 @@ impl Backups {
     }
 
     /// Makes the last snapshot that was sent the `last_backup_us`. Its date is that of the sending,
-    /// so a repeated confirmation does not make a backup younger.
-    pub(crate) fn confirm(&self, last_backup_us: &AtomicU64) -> Result<(), OperatorError> {
+    /// so a repeated confirmation does not make a backup younger. Returns that date.
+    pub(crate) fn confirm(&self, last_backup_us: &AtomicU64) -> Result<u64, OperatorError> {
         let sent_us = self.sent_us.ok_or_else(|| {
             let message = "this node has sent no backup since its start";
             OperatorError::refused(ErrorCode::NoBackupSent, message)
         })?;
         last_backup_us.fetch_max(sent_us, Ordering::Relaxed);
-        Ok(())
+        Ok(sent_us)
     }
 
     /// Takes the descriptions of the snapshots whose slot `is_judged`, or that have waited enough.

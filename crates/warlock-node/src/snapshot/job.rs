@@ -11,12 +11,12 @@ use crate::api::worker::ConnectionId;
 use crate::snapshot::pace::SnapshotPace;
 use crate::snapshot::undo::order::{UndoOrder, UndoReport, UndoTerms};
 
-/// A peer or client that copies a snapshot of this node, part by part.
+/// A peer or client that copies a snapshot or the log of this node, part by part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Downloader {
     /// A node that is far behind.
     Peer(NodeId),
-    /// A client that makes a backup: a connection of a worker.
+    /// A client that makes a backup or an archive: a connection of a worker.
     Client(usize, ConnectionId),
 }
 
@@ -52,10 +52,10 @@ pub enum SnapshotJob {
         /// First byte wanted.
         offset: u64,
     },
-    /// Read decided batches out of the log for a peer.
+    /// Read decided batches out of the log.
     ReadLog {
         /// The requester.
-        to: NodeId,
+        to: Downloader,
         /// The first slot wanted.
         from: Slot,
         /// The most to read, unless the first batch is larger.
@@ -140,10 +140,10 @@ pub enum SnapshotEvent {
         /// What is wrong.
         error: String,
     },
-    /// What the log has for a peer; nothing if it does not reach back.
+    /// What the log has for a downloader; nothing if it does not reach back.
     LogRead {
         /// The requester.
-        to: NodeId,
+        to: Downloader,
         /// The first slot wanted.
         from: Slot,
         /// Decided batches from there on.

@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod backups;
 pub(crate) mod export;
 pub(crate) mod job;
+pub(crate) mod log_shipping;
 pub(crate) mod pace;
 pub(crate) mod policy;
 pub(crate) mod retention;

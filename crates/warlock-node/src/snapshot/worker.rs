@@ -1,4 +1,4 @@
-//! Reads and writes snapshot files, and reads the log back for peers.
+//! Reads and writes snapshot files, and reads the log back for peers and archivers.
 //!
 //! Each step takes a few milliseconds at most, and long jobs alternate with short ones. A node that
 //! is taking a snapshot therefore keeps serving the previous one.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
-use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
+use warlock_paxos::{Batch, FeatureVersion, Slot, SnapshotChunk};
 use warlock_store::{Restore, Restored, SnapshotStep, SnapshotStream, Sweep, WriteBack};
 use warlock_wal::{
     BatchReader, Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta,
@@ -15,7 +15,7 @@ use warlock_wal::{
 };
 
 use crate::apply::runner::outdated;
-use crate::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
+use crate::limits::{BACKUPS_MAX, LOG_FOLLOWERS_MAX, SNAPSHOT_STREAMS_MAX};
 use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
 use crate::snapshot::pace::SnapshotPace;
 use crate::snapshot::undo::keeper::UndoKeeper;
@@ -314,9 +314,9 @@ impl<D: Disk> SnapshotWorker<D> {
         Ok(SnapshotChunk { slot, offset, total, bytes: bytes.into() })
     }
 
-    fn read_log(&mut self, to: NodeId, from: Slot, bytes: usize) -> Vec<Batch> {
-        self.serving(Downloader::Peer(to)).log.read(from, bytes).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot read the log for a peer");
+    fn read_log(&mut self, to: Downloader, from: Slot, bytes: usize) -> Vec<Batch> {
+        self.serving(to).log.read(from, bytes).unwrap_or_else(|error| {
+            tracing::warn!(%error, ?to, "cannot read the log for a peer or an archive");
             Vec::new()
         })
     }
@@ -330,7 +330,7 @@ impl<D: Disk> SnapshotWorker<D> {
 
     /// The open files of a downloader. The host admits few; if it fails to close one, another goes.
     fn serving(&mut self, reader: Downloader) -> &mut Serving<D> {
-        let most = 2 * SNAPSHOT_STREAMS_MAX + BACKUPS_MAX;
+        let most = 2 * SNAPSHOT_STREAMS_MAX + BACKUPS_MAX + LOG_FOLLOWERS_MAX;
         if self.serving.len() >= most && !self.serving.contains_key(&reader) {
             self.serving.pop_first();
         }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::Ballot;
 
+use super::archives::Archives;
 use super::history::History;
 use super::journal::Journal;
 use super::lock_history::LockHistory;
@@ -31,6 +32,8 @@ pub struct Activity {
     pub divergences: AtomicU64,
     /// When a client last read a whole backup, in microseconds since the Unix epoch; else 0.
     pub last_backup_us: AtomicU64,
+    /// The archives of the whole cluster, and its last backup.
+    pub archives: Mutex<Archives>,
     /// Where the gateway listens, if there is one.
     pub gateway: OnceLock<SocketAddr>,
     /// The etcd API of this node.

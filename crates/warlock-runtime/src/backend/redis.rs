@@ -100,6 +100,14 @@ pub fn open(
     Ok(Some(redis))
 }
 
+/// Starts `program` in `directory`, as the backing Redis of a state outside of any node.
+///
+/// # Errors
+/// The server does not start, or is unusable.
+pub fn start(program: &str, directory: &AnchoredPath) -> Result<Arc<RedisBackend>, LinkError> {
+    Ok(Arc::new(RedisBackend::open(Box::new(connect_child(program, directory)?), give_up)?))
+}
+
 /// Like [`open`], for a data directory of the first release, which may move to any backend.
 ///
 /// # Errors
@@ -147,9 +155,7 @@ pub fn called(settings: &Settings) -> String {
 fn connect(settings: &Settings, data_dir: &AnchoredPath) -> Result<Link, LinkError> {
     let directory = make_directory(data_dir)?;
     let Some(address) = &settings.backend.address else {
-        let (server, target) = ChildServer::start(&settings.backend.program, &directory)?;
-        let mut link = Link::open(target, Some(server), &directory)?;
-        return link.set_up().map(|()| link);
+        return connect_child(&settings.backend.program, &directory);
     };
     let mut target = Target::of(address);
     if let Some(path) = &settings.backend.password_file {
@@ -164,6 +170,12 @@ fn connect(settings: &Settings, data_dir: &AnchoredPath) -> Result<Link, LinkErr
     link.set_up()?;
     fs::write(record, address)?;
     Ok(link)
+}
+
+fn connect_child(program: &str, directory: &AnchoredPath) -> Result<Link, LinkError> {
+    let (server, target) = ChildServer::start(program, directory)?;
+    let mut link = Link::open(target, Some(server), directory)?;
+    link.set_up().map(|()| link)
 }
 
 fn watch(redis: &Weak<RedisBackend>) {

@@ -1,6 +1,7 @@
 //! The metrics that are read from the node's shared state at each scrape.
 
 mod activity;
+mod archives;
 pub(super) mod etcd;
 mod lock_history;
 mod usage;
@@ -239,6 +240,8 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         let date = Duration::from_micros(backup_us).as_secs_f64();
         out.seconds("last_backup_timestamp_seconds", help, date)?;
     }
+    let known = shared.counters.activity.archives.lock().all(clock::now());
+    archives::encode(out, &known)?;
     let date = shared.log_clock.at(clock::now()).map_or(0, |time| time.date_micros());
     let help = "The cluster's wall-clock time since the Unix epoch, or 0 while unknown";
     out.seconds("log_clock_seconds", help, Duration::from_micros(date).as_secs_f64())

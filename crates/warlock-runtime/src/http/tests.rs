@@ -424,6 +424,7 @@ fn metrics_reference_is_current() {
         Some(Trouble { reason: "why".into(), is_refused: false, remedy: "", lasts_ms: None });
     *shared.status.lock() = Arc::new(status);
     shared.counters.activity.last_backup_us.store(1, Ordering::Relaxed);
+    shared.counters.activity.archives.lock().merge(crate::process::clock::now(), <_>::default());
     let watches = warlock_bridge::places::Places::new("watches", 1);
     let _watch = watches.take(&"app".into(), 1);
     shared.counters.activity.users.show(Box::new(EtcdTables(vec![watches])));

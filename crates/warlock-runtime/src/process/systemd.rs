@@ -88,6 +88,11 @@ impl Manager {
         self.line.as_ref().is_some_and(|line| line.say(lines).is_ok())
     }
 
+    /// Sets the line that `systemctl status` shows.
+    pub fn tell_status(&self, line: &str) {
+        self.tell(&format!("STATUS={line}\n"));
+    }
+
     /// Reports that the process will exit. After this systemd ignores `READY=1`, and kills a
     /// process that is still there when `TimeoutStopSec` has passed.
     pub fn tell_stopping(&self) {

@@ -7,6 +7,12 @@ use std::path::Path;
 
 use super::format::MAGIC;
 
+/// Whether a file that begins with `head` claims to be a backup.
+#[must_use]
+pub fn is_backup(head: &[u8]) -> bool {
+    head.starts_with(MAGIC)
+}
+
 /// Opens the backup at `path`, or standard input for `-`, as a file that can be read repeatedly.
 /// Anything but a regular file is first copied into the file that `temporary` creates.
 pub fn open_backup(path: &Path, temporary: impl FnOnce() -> io::Result<File>) -> io::Result<File> {
@@ -25,7 +31,7 @@ pub fn open_backup(path: &Path, temporary: impl FnOnce() -> io::Result<File>) ->
     let copied = temporary().and_then(|mut copy| {
         copy.write_all(&head)?;
         // Other input may be endless, and its first bytes suffice to refuse it.
-        if head == MAGIC {
+        if is_backup(&head) {
             io::copy(&mut input, &mut copy)?;
         }
         Ok(copy)

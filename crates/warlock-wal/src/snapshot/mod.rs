@@ -2,6 +2,7 @@
 
 mod format;
 mod input;
+mod output;
 mod read;
 mod verify;
 mod write;
@@ -19,7 +20,8 @@ use crate::layout::{DAMAGED_SUFFIX, snapshot_name, snapshot_slot};
 use crate::limits::SNAPSHOTS_KEPT;
 use crate::undo::UndoFiles;
 
-pub use input::open_backup;
+pub use input::{is_backup, open_backup};
+pub use output::BackupWriter;
 pub use read::{AnySnapshot, SnapshotReader, SnapshotSource};
 pub use write::{SnapshotReceiver, SnapshotWriter};
 

@@ -208,7 +208,7 @@ impl Job<'_> {
                 "{}. The backup is saved. Upgrade warlock-admin to verify it fully.",
                 unverified_records(name, newer)
             );
-            self.output.remark(&format!("warning: {message}"), &json!({ "warning": message }));
+            self.output.warn(&message);
         }
         let is_stdout = matches!(self.target, Target::Stream { is_stdout: true, .. });
         let name = name.to_owned();

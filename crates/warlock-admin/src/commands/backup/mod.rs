@@ -2,13 +2,13 @@
 //! it, and writes it as it is or as an RDB file.
 
 mod job;
-mod partial;
+pub(crate) mod partial;
 mod sending;
 mod series;
-mod source;
+pub(crate) mod source;
 mod summary;
-mod target;
-mod writer;
+pub(crate) mod target;
+pub(crate) mod writer;
 
 use std::cell::Cell;
 use std::env;
@@ -36,6 +36,7 @@ use self::target::unwritten;
 use self::writer::Written;
 use super::signals::{STOPPING, Signals, ended_by};
 use crate::cli::export::{Export, Server};
+use crate::import::backup::invalid;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -253,13 +254,4 @@ impl Done {
 fn open(backup: &Path) -> Result<FsFile, BackupError> {
     let opened = open_backup(backup, tempfile::tempfile).map(FsFile::from);
     opened.map_err(|error| BackupError::Unreadable(error.to_string()))
-}
-
-fn invalid(name: &Path, error: &BackupError) -> Failure {
-    let code = match error {
-        BackupError::Newer(_) => ErrorCode::BackupTooNew,
-        BackupError::Foreign | BackupError::Unreadable(_) => ErrorCode::NotABackup,
-        BackupError::Damaged(_) | BackupError::Malformed(_) => ErrorCode::BackupDamaged,
-    };
-    Failure::new(code, format!("{}: {error}", name.display()))
 }

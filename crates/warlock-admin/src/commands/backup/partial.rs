@@ -9,7 +9,7 @@ use super::target::{directory_of, exists, follow_links, is_same, unwritten};
 use crate::output::failure::Failure;
 
 /// The file `TARGET.partial`. If a killed process leaves one behind, the next backup overwrites it.
-pub(super) struct PartialFile {
+pub struct PartialFile {
     file: File,
     path: PathBuf,
     target: PathBuf,
@@ -17,7 +17,7 @@ pub(super) struct PartialFile {
 
 impl PartialFile {
     /// If `name` is a symbolic link, the target is the file that it points to.
-    pub(super) fn create(name: &Path, overwrite: bool) -> Result<Self, Failure> {
+    pub fn create(name: &Path, overwrite: bool) -> Result<Self, Failure> {
         let target = &follow_links(name).map_err(|error| unwritten(name, &error))?;
         let Some(name) = target.file_name().filter(|_| !target.is_dir()) else {
             let error = io::Error::other("it is a directory: name a file");
@@ -34,12 +34,12 @@ impl PartialFile {
     }
 
     /// A handle through which to write and sync the contents.
-    pub(super) fn handle(&self) -> io::Result<File> {
+    pub fn handle(&self) -> io::Result<File> {
         self.file.try_clone()
     }
 
     /// Gives the file its name, durably.
-    pub(super) fn finish(self, overwrite: bool) -> Result<(), Failure> {
+    pub fn finish(self, overwrite: bool) -> Result<(), Failure> {
         let named = match overwrite {
             true => fs::rename(&self.path, &self.target),
             // Unlike a rename, a link does not replace a file that was created meanwhile.

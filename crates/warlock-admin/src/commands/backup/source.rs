@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
-use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Value};
@@ -27,12 +26,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// The reply to `WARLOCK BACKUP`: the snapshot to copy.
 #[derive(Debug, Deserialize)]
-pub(super) struct Offer {
+pub struct Offer {
     node: u16,
-    slot: u64,
-    pub(super) bytes: u64,
+    /// The snapshot covers every slot below.
+    pub slot: u64,
+    /// Its length.
+    pub bytes: u64,
     /// Length of all parts but the last.
-    part_bytes: u64,
+    pub part_bytes: u64,
 }
 
 /// The node that provides a backup.
@@ -125,7 +126,7 @@ impl Source<'_> {
             Err(Error::Server(reply)) if split_reply(&reply).0 == "ERR" => {}
             Err(error) => {
                 let message = format!("the backup is saved, but monitoring may miss it: {error}");
-                self.output.remark(&format!("warning: {message}"), &json!({ "warning": message }));
+                self.output.warn(&message);
             }
         }
     }

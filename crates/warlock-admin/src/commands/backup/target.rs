@@ -16,16 +16,21 @@ use crate::output::failure::Failure;
 const LINKS_MAX: usize = 40;
 
 /// Where a backup goes.
-pub(super) enum Target {
+pub enum Target {
     /// A regular file, which gets its name when it is complete.
     File,
     /// Standard output, a pipe, a device or an inherited descriptor.
-    Stream { file: File, is_stdout: bool },
+    Stream {
+        /// Open for writing.
+        file: File,
+        /// Whether results must go to standard error instead.
+        is_stdout: bool,
+    },
 }
 
 impl Target {
     /// Blocks until a named pipe has a reader.
-    pub(super) fn open(path: &Path, overwrite: bool) -> Result<Self, Failure> {
+    pub fn open(path: &Path, overwrite: bool) -> Result<Self, Failure> {
         let fail = |error| unwritten(path, &error);
         let stdout = File::from(io::stdout().as_fd().try_clone_to_owned().map_err(fail)?);
         let is_stdout = path == Path::new("-")
@@ -80,7 +85,8 @@ pub(super) fn follow_links(path: &Path) -> io::Result<PathBuf> {
     Err(io::Error::other("too many levels of symbolic links"))
 }
 
-pub(super) fn directory_of(path: &Path) -> &Path {
+/// The directory in which `path` is.
+pub fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
@@ -104,6 +110,7 @@ pub(super) fn exists(file: &Path) -> Failure {
     Failure::new(ErrorCode::FileExists, format!("{} already exists", file.display()))
 }
 
-pub(super) fn unwritten(file: &Path, error: &io::Error) -> Failure {
+/// The failure to write `file`.
+pub fn unwritten(file: &Path, error: &io::Error) -> Failure {
     Failure::new(ErrorCode::FileNotWritable, format!("cannot write {}: {error}", file.display()))
 }

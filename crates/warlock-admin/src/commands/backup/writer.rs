@@ -88,7 +88,7 @@ pub(super) fn start(
 }
 
 /// Starts `work` on a thread that the process does not wait for when it exits.
-pub(super) fn on_thread<T: Send + 'static>(
+pub fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = T> {
     let (done_tx, done_rx) = oneshot::channel();

@@ -14,6 +14,7 @@ use super::member::{self, Serving};
 use super::{Enrolment, occupied, restore, standing_token};
 use crate::cli::enrol::Init;
 use crate::cluster::query::describe;
+use crate::commands::archives::HOW_TO_ARCHIVE;
 use crate::commands::token::Created;
 use crate::machine::directory::content;
 use crate::machine::settings::{NodeSettings, SharedSettings, Written};
@@ -53,7 +54,7 @@ pub(super) async fn init(enrolment: &Enrolment, request: &Init) -> Result<(), Fa
         } else {
             "\nThen run `sudo warlock-admin init` for a token.\n"
         };
-        output.show(&object, &(text + next));
+        output.show(&object, &format!("{text}{next}\n{HOW_TO_ARCHIVE}\n"));
         return Ok(());
     };
     output.keep_private()?;
@@ -70,7 +71,7 @@ pub(super) async fn init(enrolment: &Enrolment, request: &Init) -> Result<(), Fa
         output.print_text(&format!("{text}\nOn each of the other machines, run:\n\n"));
         // A line that is broken to fit the terminal could not be copied.
         output.print(format!("  {command}\n\n").as_bytes());
-        output.print_text(&format!("{}\n", created.terms()));
+        output.print_text(&format!("{}\n\n{HOW_TO_ARCHIVE}\n", created.terms()));
     }
     Ok(())
 }

@@ -36,6 +36,11 @@ impl<'a> Change<'a> {
         Self { operator, consent, output }
     }
 
+    /// Makes the change that `WARLOCK verb node` requests.
+    pub(super) async fn of(&mut self, verb: &str, node: u16) -> Result<(), Failure> {
+        self.run(&[verb, &node.to_string()]).await
+    }
+
     /// Makes the change that `WARLOCK` with these arguments requests.
     pub(super) async fn run(&mut self, change: &[&str]) -> Result<(), Failure> {
         let confirmed = self.confirm(change).await?;

@@ -48,25 +48,27 @@ pub(in crate::commands) async fn cert(
 
 /// Copies the node's keyring into a text file.
 fn save_key(file: &Path, data_dir: Option<&Path>, output: &Output) -> Result<(), Failure> {
-    let machine = Machine::this();
-    let own =
-        || machine.member().map_or(machine.default_data_dir(), |(it, _)| it.settings.data_dir);
+    let own = || Machine::this().data_dir();
     let keyring = data_dir.map_or_else(own, Path::to_owned).join(KEYRING_FILE);
-    let digits = hex::encode(fs::read(&keyring).map_err(|error| {
+    let bytes = fs::read(&keyring).map_err(|error| {
         Failure::new(
             ErrorCode::DataDirUnusable,
             format!("cannot read {}: {error}", keyring.display()),
         )
         .advise("Run it with sudo on a member of a secured cluster.")
-    })?);
-    let mut text =
-        "# The keys of a Warlock cluster, for --ca-key. Keep this file secret.\n".to_owned();
-    text.extend(digits.as_bytes().chunks(64).map(|it| format!("{}\n", it.escape_ascii())));
-    super::user::file::create_private(file, &text)?;
+    })?;
+    super::user::file::create_private(file, &ca_key_text(&bytes))?;
     let name = file.display().to_string();
     let text = format!("The key is in {name}. Keep it secret, and apart from the backups.\n");
     output.show(&json!({ "file": name }), &text);
     Ok(())
+}
+
+/// The content of the file for `--ca-key`, given that of a keyring.
+pub fn ca_key_text(keyring: &[u8]) -> String {
+    let lines = keyring.chunks(32).map(|it| hex::encode(it) + "\n");
+    "# The keys of a Warlock cluster, for --ca-key. Keep this file secret.\n".to_owned()
+        + &String::from_iter(lines)
 }
 
 async fn authorities(client: &Client) -> Result<String, Failure> {

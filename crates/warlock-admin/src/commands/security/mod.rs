@@ -2,11 +2,11 @@
 
 mod account;
 mod audit;
-mod cert;
+pub(crate) mod cert;
 mod init;
 mod report;
 mod retirement;
-mod user;
+pub(crate) mod user;
 
 use serde_json::json;
 use warlock_client::{Client, Command, Value};

@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
+use warlock_wal::is_backup;
 
 use crate::import::limits::READ_LENGTH;
 use crate::import::unfit;
@@ -34,9 +35,9 @@ const FOREIGN: &[(usize, &[u8], &str, &str)] = &[
 ];
 
 /// The content of a source, which gzip may have compressed.
-pub(super) struct Content<'a> {
+pub(in crate::import) struct Content<'a> {
     /// Its first bytes.
-    pub(super) head: Vec<u8>,
+    pub(in crate::import) head: Vec<u8>,
     rest: Box<dyn Read + 'a>,
     is_gzip: bool,
     name: &'a Path,
@@ -44,7 +45,7 @@ pub(super) struct Content<'a> {
 
 impl<'a> Content<'a> {
     /// Reads the first bytes, and refuses what is packed in another way.
-    pub(super) fn open(name: &'a Path, input: impl Read + 'a) -> Result<Self, Failure> {
+    pub(in crate::import) fn open(name: &'a Path, input: impl Read + 'a) -> Result<Self, Failure> {
         let mut content = Self { head: Vec::new(), rest: Box::new(input), is_gzip: false, name };
         content.read_head()?;
         if content.head.starts_with(GZIP) {
@@ -61,7 +62,7 @@ impl<'a> Content<'a> {
     }
 
     /// Copies it into a temporary file, which can be read more than once.
-    pub(super) fn keep(mut self) -> Result<File, Failure> {
+    pub(in crate::import) fn keep(mut self) -> Result<File, Failure> {
         let no_room = |error| {
             let next = "Name a directory in TMPDIR that has space for the uncompressed file.";
             unfit(format!("cannot copy the source into a temporary file: {error}"), next)
@@ -83,21 +84,21 @@ impl<'a> Content<'a> {
         io::Cursor::new(self.head).chain(self.rest)
     }
 
-    pub(super) const fn is_gzip(&self) -> bool {
+    pub(in crate::import) const fn is_gzip(&self) -> bool {
         self.is_gzip
     }
 
     fn refuse_foreign(&self) -> Result<(), Failure> {
         let has = |at: usize, mark: &[u8]| self.head.get(at..at + mark.len()) == Some(mark);
-        let is_of_redis = is_rdb(&self.head) || is_commands(&self.head);
-        if has(16, BOLT) && !is_of_redis {
+        let is_known = is_rdb(&self.head) || is_commands(&self.head) || is_backup(&self.head);
+        if has(16, BOLT) && !is_known {
             return Err(unfit(
                 format!("{} is a snapshot of etcd, which only etcd reads", self.name.display()),
                 "Restore it with `etcdutl snapshot restore`, start an etcd on the result, and \
                  import etcd://HOST:PORT.",
             ));
         }
-        let found = FOREIGN.iter().find(|(at, mark, ..)| has(*at, mark) && !is_of_redis);
+        let found = FOREIGN.iter().find(|(at, mark, ..)| has(*at, mark) && !is_known);
         let Some((_, _, format, command)) = found else { return Ok(()) };
         let name = self.name.to_string_lossy();
         let command = match self.name.is_file() {

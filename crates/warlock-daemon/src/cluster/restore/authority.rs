@@ -54,8 +54,7 @@ impl KeyFile {
     }
 
     pub(super) fn has_keys_of(&self, authorities: &[Fingerprint]) -> bool {
-        !authorities.is_empty()
-            && authorities.iter().all(|it| self.keys.authority_key(it).is_some())
+        !authorities.is_empty() && self.keys.has_authorities(authorities)
     }
 }
 

@@ -22,7 +22,9 @@ use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
 use crate::api::read_proof::ReadProof;
 use crate::client::worker::conditions::LOADING;
-use crate::status::{EtcdStatus, LimitUse, MembershipFacts, MemoryStatus, RollbackStatus, Status};
+use crate::status::{
+    ArchiveStatus, EtcdStatus, LimitUse, MembershipFacts, MemoryStatus, RollbackStatus, Status,
+};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
@@ -55,8 +57,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .kind(Kind::Diagnostic).kind(Kind::AfterBootstrap)
         .needs(Needs::Quorum),
     row("warlock|snapshot", 2, snapshot, "Have this node take a snapshot, and do not wait"),
-    operation("warlock|backup", -2, "Take a snapshot, return a part of it, or confirm its copy")
-        .usage("[slot offset | CONFIRM]"),
+    operation("warlock|backup", -2, "Give a snapshot or the log to a backup or an archive")
+        .usage("[slot offset | CONFIRM | FOLLOW | HEAD | BASE | LOG slot | REPORT json]"),
     operation("warlock|reset", 2, "Have this node forget its data and get it from the others")
         .kind(Kind::Diagnostic),
     operation("warlock|upgrade", 3, "").usage("FINISH")
@@ -142,6 +144,10 @@ fn status(call: &mut Call<'_>) -> Outcome {
     let etcd_request_bytes_max =
         call.node.shared.counters.activity.etcd.request_bytes_max.get().copied();
     let rollback = call.node.shared.rollback.lock().clone();
+    let (archives, backup_age_ms) = {
+        let known = call.node.shared.counters.activity.archives.lock();
+        (known.all(call.node.now), known.backup_age_ms(call.node.now))
+    };
     json(
         &StatusReply {
             status,
@@ -151,6 +157,8 @@ fn status(call: &mut Call<'_>) -> Outcome {
             has_gateway: call.node.shared.counters.activity.gateway.get().is_some(),
             reads: call.node.shared.master_read_proof(),
             rollback,
+            archives,
+            backup_age_ms,
             warnings,
             certificates,
             limits: call.node.shared.near_limits(),
@@ -175,6 +183,10 @@ struct StatusReply {
     reads: ReadProof,
     #[serde(skip_serializing_if = "Option::is_none")]
     rollback: Option<RollbackStatus>,
+    archives: Vec<ArchiveStatus>,
+    /// The age of the cluster's last backup, as far as running nodes know.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup_age_ms: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -63,7 +63,7 @@ pub(super) fn encode(out: &mut Output<'_>, Usage { users, limits, .. }: &Usage) 
     family(out, ("limit_largest_user", help, MetricType::Gauge), largest, |it| gauge(it.user_used))
 }
 
-fn family<T, M: EncodeMetric>(
+pub(super) fn family<T, M: EncodeMetric>(
     out: &mut Output<'_>,
     (name, help, kind): (&str, &str, MetricType),
     mut series: impl Iterator<Item = (Labels, T)>,

@@ -49,10 +49,7 @@ pub(super) fn create(path: &Path, credentials: &Credentials) -> Result<(), Failu
 }
 
 /// Creates a file whole or not at all, for the user who has run the command.
-pub(in crate::commands::security) fn create_private(
-    path: &Path,
-    text: &str,
-) -> Result<(), Failure> {
+pub fn create_private(path: &Path, text: &str) -> Result<(), Failure> {
     let directory = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
     let write = || -> io::Result<()> {
         let mut draft = tempfile::Builder::new().prefix(".credentials").tempfile_in(directory)?;

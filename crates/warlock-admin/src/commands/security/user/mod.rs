@@ -1,6 +1,6 @@
 //! `user`. This file has `user add`, which creates a user and its credentials file.
 
-pub(super) mod file;
+pub(crate) mod file;
 mod list;
 mod recipe;
 mod redis_cli;
