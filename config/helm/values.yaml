@@ -94,6 +94,26 @@ backup:
   podLabels: {}
   podAnnotations: {}
 
+archive:
+  # Runs warlock-archive beside each node. It logs in with the Secret of backup.secretName.
+  enabled: false
+  # Such as s3://backups/warlock.
+  store: ""
+  # The public key that `warlock-archive keygen` prints. Set this or plain.
+  encryptTo: ""
+  plain: false
+  # How far back a restore must reach, and how often new writes are stored.
+  keep: 7d
+  interval: 1s
+  # A Secret with the variables of the store, such as AWS_ACCESS_KEY_ID. Empty for the pod's role.
+  secretName: ""
+  # Mark references to Secrets and ConfigMaps as optional: a missing one would stop the pod.
+  extraEnv: []
+  # Mounts of extraVolumes, such as a key file, or the folder of a file:/// store.
+  extraVolumeMounts: []
+  # A container that exceeds its memory limit is restarted, and its pod is not ready meanwhile.
+  resources: {}
+
 # For all pods, including those of the Jobs.
 nodeSelector: {}
 tolerations: []

@@ -40,6 +40,22 @@ check_ports() {
 END
 }
 
+# Nothing that goes wrong with the archiver may end its container, or keep it from starting.
+check_archiver() {
+    local pod loop wrong values=archive.enabled=true,archive.store=s3://a/b,archive.secretName=s
+    for wrong in archive.plain=false archive.plain=true,archive.{encryptTo=age1a,store=,keep=7}; do
+        ! object statefulset --set "$values,$wrong" &>/dev/null || fail "$wrong is accepted"
+    done
+    pod=$(object statefulset --set "$values,archive.plain=true" | sed '1,/- name: archive$/d')
+    [[ $pod != *Probe* && $pod == *"readOnly: true"* ]] ||
+        fail "the archiver has a probe, or may write the node's data"
+    [[ $(grep --count 'optional: true' <<<"$pod") == 2 ]] || fail "a Secret can stop the pod"
+    loop=$(sed --quiet '/trap /,/done$/{s/warlock-archive/echo/;s/sleep 5/sleep 0.1/;p}' <<<"$pod")
+    loop=$(timeout --preserve-status --foreground --kill-after=10 1 sh -c "$loop" 2>/dev/null) ||
+        fail "the container of the archiver does not stop cleanly"
+    [[ $loop == run*$'\n'run* ]] || fail "the archiver is not restarted"
+}
+
 # Labels stay out of the fields that an upgrade cannot change.
 check_immutable() {
     local fields='/^  serviceName:/,/^  template:/p; /^  volumeClaimTemplates:/,/^---/p'

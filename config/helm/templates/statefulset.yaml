@@ -1,6 +1,8 @@
 {{- $name := include "warlock.name" . -}}
 {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9379" -}}
-{{- $annotations := list (and .Values.monitoring.annotations $scrape | default dict) .Values.podAnnotations -}}
+{{- $archives := (.Values.archive).enabled -}}
+{{- $first := and $archives (dict "kubectl.kubernetes.io/default-container" "warlockd") | default dict -}}
+{{- $annotations := list $first (and .Values.monitoring.annotations $scrape | default dict) .Values.podAnnotations -}}
 {{- $annotations = include "warlock.strings" $annotations | fromYaml -}}
 {{- $secrets := list -}}
 {{- range list "security" "tls" -}}
@@ -87,6 +89,9 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+        {{- if $archives }}
+        - {{ include "warlock.archiver" . | indent 10 | trim }}
+        {{- end }}
         {{- with .Values.extraContainers }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -96,6 +101,13 @@ spec:
         {{- range $secrets }}
         - name: {{ . }}
           secret: { secretName: {{ (get $.Values .).secretName }}, defaultMode: 288 }
+        {{- end }}
+        {{- if $archives }}
+        - name: archive-login
+          secret:
+            secretName: {{ .Values.backup.secretName | default (print $name "-backup") }}
+            defaultMode: 288
+            optional: true
         {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
