@@ -203,6 +203,43 @@ groups:
           description: Every client needs the certificate of a new CA before then.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlockauthorityexpiressoon
 
+      # The most current archive counts: after a move to another store, the nodes report the old one
+      # for a day.
+      - alert: WarlockArchiveBehind
+        expr: min by (job) (warlock_archive_lag_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} is behind"
+          description: The newest state that can be restored is more than 5 minutes old.
+          runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlockarchivebehind
+
+      # An archive that is behind has the alert above, or has been replaced.
+      - alert: WarlockArchiveProblem
+        expr: |
+          max by (job, store) (warlock_archive_has_problem and warlock_archive_lag_seconds <= 300)
+          == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archiver of {{ $labels.job }} has a problem with {{ $labels.store }}"
+          description: The archive is current, but `warlock-admin status` shows a problem.
+          runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlockarchiveproblem
+
+      # The nodes forget an archive when all of them restart, and a day after its last archiver has
+      # stopped. So this reads the stored samples.
+      - alert: WarlockArchiveMissing
+        expr: |
+          group by (job) (last_over_time(warlock_archive_lag_seconds[1d]))
+          and on (job) warlock_has_master == 1
+          unless on (job) warlock_archive_lag_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has no archiver any more"
+          description: The cluster had an archive within the last day, and no node knows one now.
+          runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlockarchivemissing
+
       # A node forgets its last backup when it restarts, so this reads the stored samples.
       # The offset keeps a cluster quiet in its first two days.
       - alert: WarlockNoRecentBackup
@@ -211,11 +248,12 @@ groups:
           and on (job) last_over_time(warlock_has_master[1d] offset 2d)
           unless on (job)
             time() - max_over_time(warlock_last_backup_timestamp_seconds[2d]) < 2 * 86400
+          unless on (job) min_over_time(warlock_archive_lag_seconds[2d]) <= 300
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has no recent backup"
-          description: No backup has succeeded for 2 days.
+          description: No backup has succeeded for 2 days, and no archive has been current.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocknorecentbackup
 
       # The window bridges restarts. It also shows the old version for 5m after an upgrade.

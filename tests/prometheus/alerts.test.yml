@@ -297,6 +297,83 @@ tests:
           - {value: 1, labels: '{alertname="WarlockNoRecentBackup", job="a"}'}
           - {value: 1, labels: '{alertname="WarlockNoRecentBackup", job="b"}'}
 
+  - name: one store fails, and another cluster has moved away from a store that failed
+    interval: 1m
+    input_series:
+      - series: 'warlock_archive_lag_seconds{job="a", instance="n1", store="old", id="1"}'
+        values: 1+60x30
+      - series: 'warlock_archive_has_problem{job="a", instance="n1", store="old", id="1"}'
+        values: 1x30
+      - series: 'warlock_archive_lag_seconds{job="b", instance="n1", store="old", id="1"}'
+        values: 1+60x30
+      - series: 'warlock_archive_has_problem{job="b", instance="n1", store="old", id="1"}'
+        values: 1x30
+      - series: 'warlock_archive_lag_seconds{job="b", instance="n1", store="new", id="1"}'
+        values: 1x30
+      - series: 'warlock_archive_has_problem{job="b", instance="n1", store="new", id="1"}'
+        values: 0x30
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="WarlockArchiveBehind", job="a"}'}
+      - eval_time: 30m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="WarlockArchiveBehind", job="a"}'}
+
+  - name: a current archive has a problem
+    interval: 1m
+    input_series:
+      - series: 'warlock_archive_lag_seconds{job="a", instance="n1", store="s", id="1"}'
+        values: 1x20
+      - series: 'warlock_archive_has_problem{job="a", instance="n1", store="s", id="1"}'
+        values: 1x14 0x5
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="WarlockArchiveProblem", job="a", store="s"}'}
+      - {eval_time: 15m, expr: *firing, exp_samples: []}
+
+  - name: all nodes restart, and the archiver of only one cluster returns
+    interval: 1m
+    input_series:
+      - {series: 'warlock_has_master{job="a", instance="n1"}', values: 1x20}
+      - {series: 'warlock_has_master{job="b", instance="n1"}', values: 1x20}
+      - series: 'warlock_archive_lag_seconds{job="a", instance="n1", store="s", id="1"}'
+        values: 1x4 stale
+      - series: 'warlock_archive_lag_seconds{job="b", instance="n1", store="s", id="1"}'
+        values: 1x4 stale _x2 1x12
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="WarlockArchiveMissing", job="a"}'}
+
+  - name: an archive stands in for backups until it has been gone for two days
+    interval: 5m
+    input_series:
+      - {series: 'warlock_has_master{job="a", instance="n1"}', values: 1x800}
+      - {series: 'warlock_has_master{job="b", instance="n1"}', values: 1x800}
+      - series: 'warlock_archive_lag_seconds{job="a", instance="n1", store="s", id="1"}'
+        values: 1x800
+      - series: 'warlock_archive_lag_seconds{job="b", instance="n1", store="s", id="1"}'
+        values: 1x120 stale
+    promql_expr_test:
+      - eval_time: 1d
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="WarlockArchiveMissing", job="b"}'}
+      - {eval_time: 2d9h, expr: *firing, exp_samples: []}
+      - eval_time: 2d11h
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="WarlockNoRecentBackup", job="b"}'}
+
   - name: one upgrade takes a day, and another is never finished
     interval: 5m
     input_series:
