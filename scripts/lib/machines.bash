@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Containers with systemd as process 1, for the stages systemd-check and readme-check. Machine N has
-# the address 10.0.0.N.
+# Containers with systemd as process 1, for the stages systemd-check, archive-check and
+# readme-check. Machine N has the address 10.0.0.N.
 
 readonly WAIT_SECONDS=240 MACHINE_PATH=/usr/sbin:/usr/bin MACHINES=/run/machines
 running=()
