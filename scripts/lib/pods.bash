@@ -21,7 +21,7 @@ prepare() { # directory of the programs
     ip link add "$BRIDGE" type bridge
     ip link set "$BRIDGE" up
     # The user of the pods may not see where the project is.
-    install -D --mode=755 --target-directory="$place/bin" "$1"/{warlockd,warlock-admin}
+    install -D --mode=755 --target-directory="$place/bin" "$1"/warlock{d,-admin,-archive}
     install --directory "$place"/secrets/{security,backup,founders}
     # The Service leads to the second pod.
     printf '127.0.0.1 localhost\n%s warlock warlock.locks.svc\n' "$NETWORK.11" >"$place/hosts"

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Plays config/kubernetes.yaml, and then a secured variant of the Helm chart, without Kubernetes.
-# The pods are founded, backed up, moved to new addresses and joined by another. Needs root.
+# The pods are founded, backed up, archived, moved to new addresses and joined. Needs root.
 set -o errexit -o nounset -o pipefail
 case " $* " in *" --help "* | *" -h "*) exec sed --quiet '2,/^set/s/^# \?//p' "$0" ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # shellcheck source=scripts/lib/build.bash
 source scripts/lib/build.bash
-optimised_cargo build --quiet --locked "${PROGRAMS[@]}"
+optimised_cargo build --quiet --locked "${PROGRAMS[@]}" --package=warlock-archive
 # shellcheck source=scripts/lib/pods.bash
 source scripts/lib/pods.bash
 prepare "$(realpath "$OPTIMISED_PROGRAMS")"
@@ -35,6 +35,20 @@ admin --addr warlock.locks.svc exec SET lock holder NX PX 3600000
 echo "pods: the CronJob writes a backup"
 job=$(sed --quiet '/ command:/,/securityContext/s/^ *- //p' config/kubernetes-backup.yaml | xargs)
 inside 3 "${job/ \/backups/ $VOLUME}; warlock-admin verify $VOLUME/*.backup"
+echo "pods: the archiver has the rights of a backup, and finds the key of the CA"
+inside 0 "$ADMIN --addr warlock user add backup --prefix none: --out $VOLUME/backup.credentials"
+rights=$(sed --quiet 's/\\|/|/g; s/^| .warlock-admin backup.*\(%R.*\). |$/\1/p' \
+    docs/operating/users.md)
+admin --addr warlock exec ACL SETUSER backup resetkeys -@all "'${rights// /\' \'}'"
+key=$(inside 0 "warlock-archive keygen $VOLUME/archive.key" | grep --only-matching 'age1[a-z0-9]*')
+sidecar=$(scripts/stages/chart --render --set archive.enabled=true,archive.store=file:///a \
+    --set "archive.encryptTo=$key" | sed --quiet '/ trap /,/done$/p')
+become 0 "export WARLOCK_ARCHIVE_STORE=file://$VOLUME/archive WARLOCK_ARCHIVE_ENCRYPT_TO=$key
+    set +e; ${sidecar/\/etc\/warlock\/backup\//$VOLUME/backup.}" >"$place/log-archive" 2>&1 &
+nodes[4]=$!
+get="warlock-archive get file://$VOLUME/archive --key $VOLUME/archive.key --overwrite"
+inside 0 "timeout 60 sh -c 'until $get --ca-key-out $VOLUME/ca.key $VOLUME/got; do sleep 1; done'"
+stop 4
 echo "pods: all of them move"
 for pod in 0 1 2; do stop "$pod"; done
 for pod in 0 1 2; do address "$pod" "2$pod" && start "$pod"; done
