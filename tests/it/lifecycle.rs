@@ -6,6 +6,7 @@
 //!
 //! `WARLOCK_SEED` sets the first seed, and `WARLOCK_LIFECYCLE_RUNS` how many seeds are run.
 
+mod archive;
 mod bystanders;
 mod connection;
 mod dump;
@@ -20,6 +21,7 @@ mod transient;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use warlock_store::conformance::{Draw, state_kinds, state_kinds_in};
@@ -202,13 +204,18 @@ impl Lifecycle {
 
     /// The kinds of state in a backup that is taken now.
     fn kinds(&self) -> BTreeSet<String> {
-        let file = FsFile::open(&self.deployment.backup()).expect("the backup exists");
-        let mut reader = SnapshotReader::open(file, "backup").expect("it has a header");
-        let chunks = std::iter::from_fn(|| reader.next_chunk().expect("it is intact"));
-        state_kinds_in(SHARDS, chunks).expect("it is complete")
+        kinds_in(&self.deployment.backup())
     }
 
     fn any_node(&mut self) -> SocketAddr {
         self.draw.one(&self.deployment.running()).1
     }
+}
+
+/// The kinds of state in a backup.
+fn kinds_in(backup: &Path) -> BTreeSet<String> {
+    let file = FsFile::open(backup).expect("the backup exists");
+    let mut reader = SnapshotReader::open(file, "backup").expect("it has a header");
+    let chunks = std::iter::from_fn(|| reader.next_chunk().expect("it is intact"));
+    state_kinds_in(SHARDS, chunks).expect("it is complete")
 }

@@ -1,6 +1,7 @@
 //! All integration tests, in one program so that it is linked once.
 
 mod access;
+mod archive;
 mod clients;
 mod etcd;
 mod faults;

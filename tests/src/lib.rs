@@ -9,6 +9,7 @@
 //! A process runs one [`Cluster`] or [`DevCluster`] at a time. The test scripts give each test a
 //! process of its own, and run several at once.
 
+mod archive;
 mod audience;
 mod backups;
 pub mod chaos;
@@ -28,6 +29,7 @@ mod secured;
 mod traffic;
 mod wait;
 
+pub use archive::Archive;
 pub use audience::Audience;
 pub use backups::compare_backups;
 pub use cluster::{Builder, Cluster};

@@ -66,6 +66,12 @@ pub fn admin() -> &'static Path {
     PROGRAM.get_or_init(|| built("warlock-admin"))
 }
 
+/// The archiver, as built with the profile of this test.
+pub(crate) fn archiver() -> &'static Path {
+    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+    PROGRAM.get_or_init(|| built("warlock-archive"))
+}
+
 /// Where `scripts/setup` puts foreign clients: a Python environment and `node_modules`.
 #[must_use]
 pub fn clients_directory() -> PathBuf {
@@ -100,9 +106,8 @@ fn built(name: &str) -> PathBuf {
 }
 
 fn build() {
-    let status = build_command(&["--bin=warlockd", "--bin=warlock-admin", "--test=it"])
-        .status()
-        .expect("cargo can be started");
+    let targets = ["--bin=warlockd", "--bin=warlock-admin", "--bin=warlock-archive", "--test=it"];
+    let status = build_command(&targets).status().expect("cargo can be started");
     assert!(status.success(), "the programs cannot be built");
 }
 

@@ -8,6 +8,7 @@ mod isolation;
 mod need;
 mod target;
 
+pub mod bucket;
 pub mod client;
 pub mod dev;
 pub mod http;

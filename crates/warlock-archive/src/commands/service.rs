@@ -149,7 +149,7 @@ fn variables(run: &Run, store: &Location, sealing: &Sealing) -> Result<String, F
 }
 
 /// A time in the largest unit that loses nothing.
-fn with_unit(time: Duration) -> String {
+pub(super) fn with_unit(time: Duration) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s"), (1, "ms")];
     let millis = time.as_millis();
     let (size, unit) =

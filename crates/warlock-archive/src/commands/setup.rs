@@ -7,7 +7,7 @@ use serde_json::json;
 use warlock_admin::shared::{Failure, Output, create_private};
 use warlock_errors::ErrorCode;
 
-use super::service::Service;
+use super::service::{Service, with_unit};
 use crate::archiver::Cluster;
 use crate::cli::Setup;
 use crate::format::keys::{PrivateKeys, Sealing};
@@ -37,7 +37,10 @@ pub(super) async fn setup(request: &Setup, output: Output) -> Result<(), Failure
 
     let recipient = sealing.recipient();
     let flag = recipient.map_or("--plain".to_owned(), |it| format!("--encrypt-to {it}"));
-    let command = format!("sudo --preserve-env warlock-archive setup {location} {flag}");
+    // A machine with a shorter `--keep` would delete what the others are to keep.
+    let [keep, interval] = [request.run.keep, request.run.interval].map(with_unit);
+    let arguments = format!("{location} --keep {keep} --interval {interval} {flag}");
+    let command = format!("sudo --preserve-env warlock-archive setup {arguments}");
     output.progress_end();
     if output.json {
         let object = json!({
@@ -58,7 +61,7 @@ pub(super) async fn setup(request: &Setup, output: Output) -> Result<(), Failure
         ));
     } else {
         output.print_text("The store works. This machine has no unit for the archiver, so run:\n");
-        print_command(&format!("warlock-archive run {location} {flag}"));
+        print_command(&format!("warlock-archive run {arguments}"));
     }
     if let Some(path) = key_out {
         output.print_text(&format!(

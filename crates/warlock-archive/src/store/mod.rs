@@ -5,7 +5,7 @@ pub(crate) mod location;
 
 use std::error::Error as _;
 use std::sync::Arc;
-use std::{fs, io, iter};
+use std::{fmt, fs, io, iter};
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -52,8 +52,10 @@ impl Store {
         match location.client(purpose) {
             Ok(client) => Ok(Self { client, location }),
             Err(error) => {
-                Err(Failure::new(ErrorCode::InvalidUsage, format!("{location}: {error}")).advise(
-                    "Correct the variables of the store. `warlock-archive --help` lists them.",
+                let message = format!("{location}: {}", with_cause(&error));
+                Err(Failure::new(ErrorCode::InvalidUsage, message).advise(
+                    "Correct the variables of the store, which `warlock-archive --help` lists. The \
+                     machine also needs CA certificates, such as Debian's ca-certificates.",
                 ))
             }
         }
@@ -67,7 +69,10 @@ impl Store {
             let created = fs::create_dir(path).and_then(sync).or_else(|error| {
                 if error.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(error) }
             });
-            created.map_err(|error| unusable_directory(&location, &error))?;
+            created.map_err(|error| match path.parent().filter(|it| !it.exists()) {
+                Some(parent) => unusable_directory(&parent.display(), &error),
+                None => unusable_directory(&location, &error),
+            })?;
         }
         Self::open(location, Purpose::Upload)
     }
@@ -174,11 +179,7 @@ impl Store {
     }
 
     fn failure(&self, verb: &str, error: &Error) -> Failure {
-        let causes = || iter::successors(error.source(), |cause| (*cause).source());
-        let mut message = format!("cannot {verb} {}: {error}", self.location);
-        let cause = causes().last().map(ToString::to_string).filter(|it| !message.contains(it));
-        message.extend(cause.map(|cause| format!(": {cause}")));
-        let message = Vec::from_iter(message.split_whitespace()).join(" ");
+        let message = format!("cannot {verb} {}: {}", self.location, with_cause(error));
         let is_denied = |error: &io::Error| {
             use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
             matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem)
@@ -188,7 +189,7 @@ impl Store {
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } | Error::NotFound { .. }
         );
         match self.location.directory() {
-            Some(_) if causes().filter_map(|it| it.downcast_ref()).any(is_denied) => {
+            Some(_) if causes(error).filter_map(|it| it.downcast_ref()).any(is_denied) => {
                 Failure::new(ErrorCode::StoreRefused, message).advise(FOLDER_ADVICE)
             }
             _ if is_refused => Failure::new(ErrorCode::StoreRefused, message),
@@ -208,6 +209,18 @@ impl Store {
 const FOLDER_ADVICE: &str = "Check the path, that its volume is mounted, and its permissions. The \
     folder of the service belongs to the user warlock, so read it with sudo.";
 
-fn unusable_directory(location: &Location, error: &io::Error) -> Failure {
-    Failure::new(ErrorCode::StoreRefused, format!("{location}: {error}")).advise(FOLDER_ADVICE)
+fn unusable_directory(name: &dyn fmt::Display, error: &io::Error) -> Failure {
+    Failure::new(ErrorCode::StoreRefused, format!("{name}: {error}")).advise(FOLDER_ADVICE)
+}
+
+fn causes(error: &Error) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+    iter::successors(error.source(), |cause| (*cause).source())
+}
+
+/// An error of the library with its root cause, on one line.
+fn with_cause(error: &Error) -> String {
+    let mut text = error.to_string();
+    let cause = causes(error).last().map(ToString::to_string).filter(|it| !text.contains(it));
+    text.extend(cause.map(|cause| format!(": {cause}")));
+    Vec::from_iter(text.split_whitespace()).join(" ")
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use warlock_support::needs;
-use warlock_tests::{Cluster, Process, done, eventually, run, run_ok};
+use warlock_tests::{Archive, Cluster, Process, done, eventually, run, run_ok};
 
 const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/prometheus/alerts.yml");
 const RULE_TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/prometheus/alerts.test.yml");
@@ -105,9 +105,12 @@ impl Prometheus {
     }
 }
 
-/// Does everything without which a metric would be absent.
-fn use_cluster(cluster: &Cluster) {
+/// Does everything without which a metric would be absent. Returns the archiver.
+fn use_cluster(cluster: &Cluster, archive: &Archive) -> Process {
     let node = cluster.node(1);
+    let data = node.data.display().to_string();
+    let archiver = archive.start(node.client, &["--data-dir", &data]);
+    archive.await_level(node);
     let mut client = node.connect();
     client.ok(&["SET", "k", "v"]);
     assert_eq!(client.text(&["GET", "k"]), "v");
@@ -121,6 +124,7 @@ fn use_cluster(cluster: &Cluster) {
     let path = |name: &str| cluster.directory().join(name).display().to_string();
     done(node, &["backup", &path("backup")]);
     done(node, &["secure", "init", "--out", &path("admin.credentials")]);
+    archiver
 }
 
 /// The queries of all panels, with values for Grafana's variables.
@@ -152,7 +156,8 @@ fn prometheus_finds_every_metric_and_no_alert_on_a_healthy_cluster() {
     needs!("curl", "prometheus");
     let mut cluster = Cluster::start();
     let prometheus = Prometheus::start(&cluster);
-    use_cluster(&cluster);
+    let archive = Archive::in_folder();
+    let _archiver = use_cluster(&cluster, &archive);
     for query in dashboard_queries() {
         prometheus.await_series(&query);
     }
