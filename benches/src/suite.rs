@@ -17,8 +17,8 @@ use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::standard::Standard;
 use crate::cases::{
-    applications, backends, counts, distance, etcd, eviction, failover, feeds, footprint, gateway,
-    growth, large, listeners, locks, membership, python, security, snapshots,
+    applications, archive, backends, counts, distance, etcd, eviction, failover, feeds, footprint,
+    gateway, growth, large, listeners, locks, membership, python, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -137,6 +137,8 @@ impl Suite {
             Case::Caches => self.measure_clients(listeners::measure_caches),
             Case::Eviction => self.count_misses(),
             Case::Import => self.import(),
+            Case::Archive => self.measure_alone(archive::measure),
+            Case::ArchiveMemory => self.measure_alone(archive::memory),
             Case::Ordered => self.measure_ordered(),
             Case::Disk => self.measure_disk(),
             Case::Redis => self.measure_side(),
@@ -345,6 +347,13 @@ impl Suite {
         self.stop_shared();
         let options = WarlockOptions::new(self.settings.warlockd.clone());
         self.bars.extend(growth::measure(&self.settings.data_root, &options)?);
+        Ok(())
+    }
+
+    /// Runs a case that starts its own clusters.
+    fn measure_alone(&mut self, case: fn(&Settings) -> Result<Vec<Bar>>) -> Result<()> {
+        self.stop_shared();
+        self.bars.extend(case(&self.settings)?);
         Ok(())
     }
 

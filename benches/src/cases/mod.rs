@@ -1,6 +1,7 @@
 //! The cases of the report, one module for each kind of figure.
 
 pub mod applications;
+pub mod archive;
 pub mod backends;
 pub mod contests;
 pub mod counts;

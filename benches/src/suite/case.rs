@@ -89,6 +89,10 @@ pub enum Case {
     Eviction,
     /// Import from a Redis that runs, while clients write to both sides.
     Import,
+    /// What `warlock-archive` loses and costs, and how fast it restores.
+    Archive,
+    /// Memory of `warlock-archive run` with 1 and with 10 GiB of data.
+    ArchiveMemory,
     /// The back end `ordered` against `memory`, and keys by their prefix.
     Ordered,
     /// The back end `disk` with eight times as much data as memory.
@@ -188,6 +192,8 @@ impl Case {
             Self::Caches => "caches",
             Self::Eviction => "eviction",
             Self::Import => "import",
+            Self::Archive => "archive",
+            Self::ArchiveMemory => "archive-memory",
             Self::Ordered => "ordered",
             Self::Disk => "disk",
             Self::Redis => "redis",

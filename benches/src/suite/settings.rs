@@ -30,7 +30,7 @@ pub struct Settings {
     pub idle: Duration,
     /// Keys of the cases of snapshots and of the import.
     pub snapshot_keys: u64,
-    /// Values of 1 KiB that a node catches up.
+    /// Values of 1 KiB that a node catches up, and of the smaller archive.
     pub catch_up_keys: u64,
     /// Keys that a node starts with.
     pub restart_keys: u64,
@@ -40,6 +40,8 @@ pub struct Settings {
     pub cache_requests: usize,
     /// Seconds for which one load of the case `distance` fills its link.
     pub bulk_seconds: u64,
+    /// Small objects that a restore from an archive downloads.
+    pub archive_objects: usize,
 }
 
 impl Settings {
@@ -66,6 +68,7 @@ impl Settings {
             disk_keys: 1 << 22,
             cache_requests: 300_000,
             bulk_seconds: 12,
+            archive_objects: 86_400,
         }
     }
 
@@ -94,6 +97,7 @@ impl Settings {
             disk_keys: 1 << 19,
             cache_requests: 90_000,
             bulk_seconds: 4,
+            archive_objects: 5_000,
             ..self
         }
     }
