@@ -3,6 +3,7 @@ package warlock
 import (
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -100,10 +102,12 @@ func (c *credentials) read() (login, error) {
 		return login{}, err
 	} else if len(content) > fileBytesMax {
 		return login{}, errors.New("it has more than 1 MiB")
-	} else if !utf8.Valid(content) {
+	}
+	text := decodeText(content)
+	if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
 		return login{}, errors.New("it is not text in UTF-8; certificates and keys must be PEM")
 	}
-	parts, err := parseCredentials(string(content))
+	parts, err := parseCredentials(text)
 	if err != nil {
 		return login{}, err
 	}
@@ -115,6 +119,21 @@ func (c *credentials) read() (login, error) {
 		found.tls, err = tlsOf(parts)
 	}
 	return found, err
+}
+
+// decodeText returns the content with Unix line ends. UTF-16 with a byte order mark becomes UTF-8.
+func decodeText(content []byte) string {
+	text := string(content)
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(content) >= 2 && order.Uint16(content) == 0xfeff {
+			units := make([]uint16, len(content)/2)
+			for index := range units {
+				units[index] = order.Uint16(content[2*index:])
+			}
+			text = string(utf16.Decode(units))
+		}
+	}
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 }
 
 // parseCredentials returns the settings and sections by name. No error quotes a line, because any

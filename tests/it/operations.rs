@@ -23,6 +23,7 @@ mod settings;
 mod side_servers;
 mod stop;
 mod system_calls;
+mod text_files;
 mod tls;
 mod tools;
 mod units;

@@ -39,7 +39,6 @@ const FORBIDDEN_IN_CORE: &[&str] = &[
     "rayon",
     "smol",
     "socket2",
-    "time",
     "tokio",
     "web-time",
 ];
@@ -57,9 +56,10 @@ const CORE_LIBRARIES: &[(&str, &str)] = &[
         "hashbrown itoa memchr parking_lot prefetch-index sha1 smallvec wincode xxhash-rust",
     ),
     ("warlock-lua", "itoa libm memchr xxhash-rust"),
+    // Without its default features, `time` is a calendar and has no clock.
     (
         "warlock-node",
-        "bytes dashmap hex hmac parking_lot serde serde_json sha2 subtle thiserror tracing \
+        "bytes dashmap hex hmac parking_lot serde serde_json sha2 subtle thiserror time tracing \
          xxhash-rust",
     ),
     ("warlock-paxos", "bytes thiserror wincode"),
@@ -102,6 +102,7 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
         &["warlock-runtime"],
         "whatever an operator does to a cluster is public protocol",
     ),
+    ("warlock-server", &["age", "object_store"], "no node links a cloud library"),
     ("warlock-admin", &["axum", "hyper", "warlock-etcd"], "it is only a client of etcd's API"),
 ];
 

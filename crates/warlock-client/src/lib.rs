@@ -122,6 +122,8 @@ mod reply;
 mod serials;
 mod session;
 mod subscriber;
+#[doc(hidden)]
+pub mod text_file;
 mod watch;
 
 pub use claims::{Claim, SessionId, Token};

@@ -180,7 +180,7 @@ pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// A reply of up to this many bytes is started however much memory other connections hold.
 pub const REPLY_ALWAYS: usize = 1024 * 1024;
 
-/// Bytes of `cluster.token_file`: far more than any token takes, also in UTF-16 and with comments.
+/// Bytes of `cluster.token_file`: far more than any token takes, also with comments.
 pub const TOKEN_FILE_BYTES_MAX: usize = 4096;
 
 /// Seconds for which a join token is valid, unless its creator says otherwise.

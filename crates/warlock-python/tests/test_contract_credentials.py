@@ -34,6 +34,11 @@ def secure(cluster: Cluster, folder: Path) -> Callable[..., str]:
     return partial(cluster.admin, "--timeout", PATIENCE, "--credentials", folder / "root")
 
 
+def encoded(text: str, encoding: str) -> str:
+    """The text that becomes these bytes when it is written."""
+    return text.encode(encoding).decode(errors="surrogateescape")
+
+
 def valid_files(ca: str, other: str, issued: str) -> dict[str, str]:
     """Only `ca` has signed the certificate of the node. `issued` is the output of `cert issue`."""
     certificate, key = split_key(issued)
@@ -49,6 +54,9 @@ def valid_files(ca: str, other: str, issued: str) -> dict[str, str]:
     return {
         "usual": usual,
         "from Windows": f"\ufeff# A comment\n\n{usual}".replace("\n", " \r\n"),
+        "bare CR": usual.replace("\n", "\r"),
+        "UTF-16 LE": encoded(f"\ufeff{usual}".replace("\n", "\r\n"), "utf-16-le"),
+        "UTF-16 BE": encoded(f"\ufeff{usual}", "utf-16-be"),
         "login last": f"[ca]\n{ca}  user=app\npassword={PASSWORD}",
         "no user": f"password = {PASSWORD}, by default\n[ca]\n{ca}",
         **{f"first CA {name}": f"{LOGIN}[ca]\n{it}\n{other}" for name, it in forms.items()},
@@ -67,7 +75,6 @@ def invalid_files(ca: str, other: str, issued: str) -> dict[str, str]:
         "empty": "",
         "only a comment": "\n# hidden\n",
         "too long": usual + "#" * 2**20,
-        "not UTF-8": f"# \udcff\n{usual}",
         "no value": f"user = app\npassword =\n[ca]\n{ca}",
         "no setting": f"hidden\n{usual}",
         "unknown setting": f"pasword = hidden\n{usual}",
@@ -120,6 +127,8 @@ def test_files_mean_the_same_everywhere(solo: Stage) -> None:
     expected = {create(*it): "ok" for it in valid_files(ca, other, issued).items()}
     expected |= {create(*it): "invalid .*" for it in invalid_files(ca, other, issued).items()}
     expected |= dict.fromkeys(["", str(solo.folder), str(solo.folder / "missing")], "invalid .*")
+    for name, text in [("Latin-1", f"# \udce9\n{LOGIN}"), ("unmarked", encoded(LOGIN, "utf-16-le"))]:
+        expected[create(name, text)] = "invalid .*UTF-8.*"
     for name, block in unusable_cas(other, issued).items():
         expected[create(name, f"{LOGIN}[ca]\n{ca}{block}")] = r"invalid .*certificate 2\b.*"
     secrets = ["hidden", split_key(issued)[1].splitlines()[1]]

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
+use warlock_client::text_file;
 use warlock_paxos::NodeId;
 use warlock_wal::{
     Disk as _, Identity, JOIN_FILE, MOVES_FILE, ReadOnlyDisk, precedes_identity, recorded_addresses,
 };
 
-use super::Settings;
+use super::{FILE_LENGTH_MAX, Settings};
 
 /// The file beside the settings in which `warlock-admin init` and `join` store the login of root.
 pub const ROOT_CREDENTIALS_FILE: &str = "root.credentials";
@@ -90,7 +91,8 @@ impl MachineFiles {
     pub fn read(settings: &Settings, settings_file: Option<&Path>) -> Self {
         let data_dir = &settings.data_dir;
         let has_root = |file: &Path| file.with_file_name(ROOT_CREDENTIALS_FILE).exists();
-        let founders = settings.cluster.founders_file.as_ref().map(fs::read_to_string);
+        let founders = settings.cluster.founders_file.as_deref();
+        let founders = founders.map(|path| text_file::read_string(path, FILE_LENGTH_MAX));
         let founders = founders.and_then(Result::ok).unwrap_or_default();
         let founders = founders.lines().filter(|line| !line.trim().is_empty());
         Self {

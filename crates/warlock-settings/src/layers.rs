@@ -46,11 +46,12 @@ impl Layers {
             }])
         };
         let read = text::read(path).map_err(|error| unreadable(error.to_string()))?;
+        let text = String::from_utf8_lossy(&read).into_owned();
         // Redis takes comments in any encoding.
-        if read.is_damaged && !is_redis_conf(&read.text) {
+        if text.as_bytes() != read && !is_redis_conf(&text) {
             return Err(unreadable("it is not UTF-8".into()));
         }
-        self.file = Some((path.to_owned(), read.text));
+        self.file = Some((path.to_owned(), text));
         Ok(())
     }
 

@@ -49,6 +49,7 @@ pub use machine::{memory, memory_of_group};
 pub use password::Password;
 pub use problem::{Place, Problem, Problems};
 pub use security::{AuditSettings, CertificateFiles, SecuritySettings, TlsSettings};
+pub use text::FILE_LENGTH_MAX;
 
 use keys::{DATA_MAX, Kind};
 use value::Values;

@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod directory;
+mod relocation;
 pub(crate) mod root_user;
 pub(crate) mod settings;
 pub(crate) mod unit;

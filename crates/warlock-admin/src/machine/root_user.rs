@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use sha2::{Digest as _, Sha256};
-use warlock_client::Credentials;
 use warlock_client::internal::{Address, Tls, is_socket_path};
+use warlock_client::{Credentials, text_file};
 use warlock_errors::ErrorCode;
 use warlock_settings::files::{Member, ROOT_CREDENTIALS_FILE};
 use warlock_wal::{CA_FILE, ENROL_ADMIN_FILE};
@@ -202,7 +202,8 @@ pub(crate) async fn await_login(limit: Duration, output: &Output) -> Result<bool
 fn read_text(machine: &Machine) -> io::Result<String> {
     let handed =
         env::var_os("CREDENTIALS_DIRECTORY").map(|it| Path::new(&it).join(ROOT_CREDENTIALS_FILE));
-    fs::read_to_string(handed.filter(|it| it.exists()).unwrap_or_else(|| file(machine)))
+    let path = handed.filter(|it| it.exists()).unwrap_or_else(|| file(machine));
+    text_file::read_string(&path, warlock_client::limits::CREDENTIALS_BYTES_MAX)
 }
 
 /// Whether one of the `addresses` is that of the machine's node, or shows a certificate of its

@@ -1,17 +1,18 @@
 //! The settings file that `init` and `join TOKEN` write, and what they find in its place.
 
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use sha2::{Digest as _, Sha256};
-use toml::Value;
+use toml_edit::Value;
+use warlock_client::text_file;
 use warlock_errors::ErrorCode;
 use warlock_settings::files::MachineFiles;
 use warlock_settings::start::Start;
-use warlock_settings::{ClusterStart, Layers, Settings, look_up};
+use warlock_settings::{ClusterStart, FILE_LENGTH_MAX, Layers, Settings, look_up};
 
-use super::{Machine, address, root_user};
+use super::{Machine, address, relocation, root_user};
 use crate::cli::enrol::Place;
 use crate::output::failure::Failure;
 
@@ -187,29 +188,22 @@ impl Written {
     }
 
     /// The same file for a node at another host.
-    pub(crate) fn moved_to(&self, host: &str) -> Self {
-        let old = &self.settings.host;
-        let hosts = [(&**old, host), (address::listening(old), address::listening(host))];
-        let lines = self.text.split_inclusive('\n').map(|line| {
-            let is_everywhere = line.starts_with("listen") && hosts[1].0 != hosts[0].0;
-            let pairs = hosts[..=usize::from(is_everywhere)].iter();
-            // An address is a string of its own, or one in a list within a string.
-            let pairs = pairs.flat_map(|pair| ['"', '\'', ',', ' '].map(|before| (before, pair)));
-            pairs.filter(|_| !line.starts_with('#')).fold(
-                line.to_owned(),
-                |line, (before, (old, new))| {
-                    line.replace(&format!("{before}{old}:"), &format!("{before}{new}:"))
-                },
-            )
-        });
-        Self::parse(&String::from_iter(lines)).unwrap_or_else(|| self.clone())
+    pub(crate) fn moved_to(&self, host: &str) -> Result<Self, Failure> {
+        let moved = relocation::moved(&self.text, &self.settings.host, host);
+        moved.as_deref().and_then(Self::parse).filter(|it| it.settings.host == host).ok_or_else(
+            || {
+                let message = format!("the settings file cannot be changed to the address {host}");
+                Failure::new(ErrorCode::Refused, message)
+                    .advise("Set peer.advertise to it by hand, and run this command again.")
+            },
+        )
     }
 }
 
 impl Found {
     pub(crate) fn on(machine: &Machine) -> Result<Self, Failure> {
         let path = machine.settings_file();
-        match fs::read(&path) {
+        match text_file::read(&path, FILE_LENGTH_MAX) {
             Ok(bytes) => Ok(Self::in_bytes(&bytes, root_user::file(machine).exists())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::Unused),
             Err(error) => {
@@ -245,7 +239,7 @@ pub(crate) fn check_data_dir(path: &Path) -> Result<(), Failure> {
 /// The settings in a file, as the node reads them. A key that it would refuse has its default, so
 /// that the tool works while the operator corrects the file.
 fn read(text: &str) -> Option<Settings> {
-    let file = Some((PathBuf::new(), text.trim_start_matches('\u{feff}').to_owned()));
+    let file = Some((PathBuf::new(), text.to_owned()));
     Layers { file, resolver: Some(look_up), ..Layers::default() }.usable_settings()
 }
 
@@ -299,7 +293,7 @@ mod tests {
             let read = Written::parse(&file("10.0.0.1", listen)).unwrap();
             assert_eq!((&*read.local_address, read.settings.shared.ports.client), (local, 6390));
             let moved = file("10.0.0.2", &listen.replace("10.0.0.1", "10.0.0.2"));
-            assert_eq!(read.moved_to("10.0.0.2").text, moved);
+            assert_eq!(read.moved_to("10.0.0.2").unwrap().text, moved);
         }
     }
 
@@ -309,8 +303,24 @@ mod tests {
             [("10.0.0.1", "10.0.0.11"), ("10.0.0.1", "[fd00::1]"), ("127.0.0.9", "127.0.0.8")]
         {
             let edited = |host| settings(host).to_file().text + "# Mine, at 10.0.0.1.\n";
-            assert_eq!(Written::parse(&edited(old)).unwrap().moved_to(new).text, edited(new));
+            let moved = Written::parse(&edited(old)).unwrap().moved_to(new).unwrap();
+            assert_eq!(moved.text, edited(new));
         }
+    }
+
+    #[test]
+    fn a_move_finds_keys_in_any_form_of_toml_or_fails() {
+        let file = |listen: &str, host: &str| {
+            format!(
+                "node_id = 1\ndata_dir = '/srv/a'\ncluster.start = 'join'\n  \
+                 client.\"listen\" = \"{listen}:6379\" # was 10.0.0.1:6379\n\
+                 peer = {{ listen = \"{listen}:7379\", advertise = \"{host}:7379\" }}\n"
+            )
+        };
+        let moved = Written::parse(&file("0.0.0.0", "10.0.0.1")).unwrap().moved_to("[fd00::1]");
+        assert_eq!(moved.unwrap().text, file("[::]", "[fd00::1]"));
+        let usual = settings("10.0.0.1").to_file();
+        assert!(usual.moved_to("no host").is_err());
     }
 
     #[test]

@@ -4,7 +4,6 @@
 //! makes by default, are accepted too.
 
 use std::fmt;
-use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, Decryptor, Encryptor, pq, x25519};
 use sha2::{Digest as _, Sha256};
 use warlock_admin::shared::Failure;
+use warlock_client::text_file;
 use warlock_errors::ErrorCode;
 
 use crate::limits::SMALL_FILE_BYTES_MAX;
@@ -111,9 +111,8 @@ impl PrivateKeys {
             Failure::new(ErrorCode::WrongArchiveKey, format!("{}: {why}", path.display()))
                 .advise("Name the file that `setup --key-out`, `keygen` or `age-keygen` wrote.")
         };
-        let text =
-            File::open(path).and_then(|it| io::read_to_string(it.take(SMALL_FILE_BYTES_MAX)));
-        let text = text.map_err(|error| unusable(&error))?;
+        let text = text_file::read(path, SMALL_FILE_BYTES_MAX as usize);
+        let text = String::from_utf8_lossy_owned(text.map_err(|error| unusable(&error))?);
         let mut keys = Self(Vec::new());
         let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
         for word in words.filter(|word| word.starts_with(PRIVATE_PREFIX)) {

@@ -3,12 +3,13 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt::{self, Write as _};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::pem::unusable_authority;
 use crate::limits::CREDENTIALS_BYTES_MAX;
+use crate::text_file;
 
 const UNKNOWN_LINE: &str = "must be user = NAME, password = TEXT, [ca], [certificate] or [key]";
 
@@ -33,7 +34,7 @@ const UNKNOWN_LINE: &str = "must be user = NAME, password = TEXT, [ca], [certifi
 /// ```
 ///
 /// A value is the rest of its line, without the spaces around it. Quotes are part of it. A
-/// section holds PEM, and turns TLS on. Windows line ends and a byte order mark are accepted.
+/// section holds PEM, and turns TLS on. Any line ends, a byte order mark and UTF-16 are accepted.
 /// `[certificate]` may also hold the key. An unknown or repeated setting or section is an error,
 /// and so is a block under `[ca]` that cannot be used.
 ///
@@ -280,7 +281,8 @@ impl FromStr for Credentials {
     /// Reads the contents of a credentials file.
     fn from_str(text: &str) -> Result<Self, CredentialsError> {
         let (mut credentials, mut section) = (Self::default(), "");
-        let lines = (1..).zip(text.lines().map(|it| it.trim_start_matches('\u{feff}').trim()));
+        let text = String::from_utf8_lossy_owned(text_file::with_unix_lines(text.as_bytes()));
+        let lines = (1..).zip(text.lines().map(str::trim));
         for (number, line) in lines.filter(|(_, it)| !it.is_empty() && !it.starts_with('#')) {
             let taken = credentials.take(line, &mut section);
             taken.map_err(|why| CredentialsError::Invalid(format!("line {number} {why}")))?;
@@ -325,16 +327,12 @@ fn read_text(path: &Path) -> Result<String, CredentialsError> {
     if path.as_os_str().is_empty() {
         return Err(CredentialsError::Invalid("the path of the credentials is empty".to_owned()));
     }
-    let mut bytes = Vec::new();
-    let read = |file: File| file.take(CREDENTIALS_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
-    let why = match File::open(path).and_then(read).map_err(failed(path))? {
-        ..=CREDENTIALS_BYTES_MAX => match String::from_utf8(bytes) {
-            Ok(text) => return Ok(text.trim_start_matches('\u{feff}').to_owned()),
-            Err(_) => "is not text in UTF-8; certificates and keys must be PEM".to_owned(),
-        },
-        _ => format!("is longer than {CREDENTIALS_BYTES_MAX} bytes"),
-    };
-    Err(CredentialsError::Invalid(format!("{} {why}", path.display())))
+    text_file::read_string(path, CREDENTIALS_BYTES_MAX).map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => {
+            CredentialsError::Invalid(format!("{}: {error}", path.display()))
+        }
+        _ => failed(path)(error),
+    })
 }
 
 fn create_private(path: &Path, text: &str) -> io::Result<()> {

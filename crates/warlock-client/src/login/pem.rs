@@ -7,6 +7,8 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::text_file::with_unix_lines;
+
 const BEGIN: &str = "-----BEGIN ";
 const DAMAGED: &str = "its PEM is incomplete or damaged";
 
@@ -79,7 +81,7 @@ pub fn private_key(pem: &[u8]) -> Option<PrivateKeyDer<'static>> {
 
 /// The text without byte order marks and indentation.
 fn plain(pem: &[u8]) -> String {
-    let text = String::from_utf8_lossy(pem).replace('\u{feff}', "");
+    let text = String::from_utf8_lossy(&with_unix_lines(pem)).replace('\u{feff}', "");
     Vec::from_iter(text.lines().map(str::trim)).join("\n")
 }
 

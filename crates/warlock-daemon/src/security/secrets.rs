@@ -1,12 +1,12 @@
 //! The random source, keys and files that connection commands use.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use std::{fs, io};
 
+use warlock_client::text_file;
 use warlock_node::Secrets;
 use warlock_node::access::status::CertificateNotice;
 use warlock_runtime::keyring::Keyring;
@@ -17,9 +17,6 @@ use warlock_store::access::{Authority, Change, Declarations, Edit, Fingerprint};
 use warlock_wal::Secret;
 
 use crate::cluster::edits::UsersFile;
-
-/// The longest `security.users_file`, in bytes.
-const USERS_FILE_LENGTH_MAX: u64 = warlock_store::limits::USERS_LENGTH as u64;
 
 #[derive(Debug)]
 pub(super) struct NodeSecrets {
@@ -56,13 +53,8 @@ impl Secrets for NodeSecrets {
 
     fn users_file(&self) -> Result<Option<Vec<u8>>, String> {
         let Some(path) = &self.users_file else { return Ok(None) };
-        let mut bytes = Vec::new();
-        let read = |file: File| file.take(USERS_FILE_LENGTH_MAX + 1).read_to_end(&mut bytes);
-        match File::open(path).and_then(read) {
-            Ok(length) if length as u64 <= USERS_FILE_LENGTH_MAX => Ok(Some(bytes)),
-            Ok(_) => Err(format!("{} is longer than 4 MiB", path.display())),
-            Err(error) => Err(format!("cannot read {}: {error}", path.display())),
-        }
+        let read = text_file::read(path, warlock_store::limits::USERS_LENGTH);
+        read.map(Some).map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
 
     fn save_users_file(&self, content: &[u8]) -> Result<(), String> {

@@ -95,8 +95,8 @@ impl JoinToken {
 }
 
 impl TokenFile {
-    /// Parses a file. Line ends, a byte order mark and UTF-16 make no difference to a text, and a
-    /// join token may stand in quotes or in other text, such as the output of `--json`.
+    /// Parses a file. White space makes no difference to a text, and a join token may stand in
+    /// quotes or in other text, such as the output of `--json`.
     ///
     /// # Errors
     /// It is neither kind of token.
@@ -104,15 +104,16 @@ impl TokenFile {
         if bytes.len() > TOKEN_FILE_BYTES_MAX {
             return Err(TokenError::TooLong);
         }
-        let text = as_text(bytes);
-        let searched = text.clone().unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned());
-        let mut tokens = searched.split(MARK).skip(1);
+        let text = String::from_utf8_lossy(bytes);
+        let mut tokens = text.split(MARK).skip(1);
         match (tokens.next(), tokens.next()) {
             (Some(_), Some(_)) => return Err(TokenError::Several),
             (Some(rest), None) => return JoinToken::parse(rest).map(Self::Join),
             (None, _) => {}
         }
-        let words = text.map(|text| text.split_whitespace().collect::<String>());
+        // Random bytes are not printable.
+        let is_text = bytes.iter().all(|it| it.is_ascii_graphic() || it.is_ascii_whitespace());
+        let words = is_text.then(|| text.split_whitespace().collect::<String>());
         let shared = words.as_ref().map_or(bytes, String::as_bytes);
         if shared.len() < Secret::LENGTH {
             return Err(TokenError::TooShort);
@@ -139,20 +140,6 @@ impl TokenFile {
     }
 }
 
-/// The content if it is printable ASCII, which random bytes are not.
-fn as_text(bytes: &[u8]) -> Option<String> {
-    let units = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = rest.as_chunks() else { return None };
-        String::from_utf16(&Vec::from_iter(pairs.iter().copied().map(unit))).ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => units(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => units(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    };
-    text.filter(|text| text.bytes().all(|it| it.is_ascii_graphic() || it.is_ascii_whitespace()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -160,10 +147,6 @@ mod tests {
     fn line(pins: u8) -> String {
         let pins = (0..pins).map(|number| [number; 32]).collect();
         JoinToken { secret: Secret::new([0xab; 32]), pins }.expose()
-    }
-
-    fn utf16(text: &str) -> Vec<u8> {
-        format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
     }
 
     fn founding(bytes: &[u8]) -> [u8; 32] {
@@ -179,7 +162,6 @@ mod tests {
                 format!("\u{feff}  {line}\r\n\r\n").into_bytes(),
                 format!("# f\u{fc}r n4\n'{line}'\nexpires soon\n").into_bytes(),
                 format!(r#"{{"id":"00","token":"{line}"}}"#).into_bytes(),
-                utf16(&format!("{line}\r\n")),
             ] {
                 let Ok(TokenFile::Join(token)) = TokenFile::parse(&saved) else { panic!() };
                 assert_eq!(token.expose(), line);
@@ -203,8 +185,8 @@ mod tests {
     #[test]
     fn founders_agree_on_a_text_however_it_was_saved_and_on_exact_bytes() {
         let text = "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=";
-        for saved in [format!("{text}\n").into_bytes(), utf16(&format!("{text}\r\n"))] {
-            assert_eq!(founding(&saved), founding(text.as_bytes()));
+        for saved in [format!("{text}\n"), format!(" {text}\r\n")] {
+            assert_eq!(founding(saved.as_bytes()), founding(text.as_bytes()));
         }
         let mut random = [0x80; 32];
         random[31] = b'\n';
@@ -222,7 +204,7 @@ mod tests {
 
     #[test]
     fn no_cut_or_changed_byte_breaks_the_parser() {
-        for whole in [line(2).into_bytes(), utf16(&line(1)), vec![0xff; 40]] {
+        for whole in [line(2).into_bytes(), vec![0xff; 40]] {
             for place in 0..whole.len() {
                 TokenFile::check_any(&whole[..place]);
                 for byte in [0, b'.', b'F', 0xd8, 0xff] {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use tokio::sync::Notify;
+use warlock_client::text_file;
 use warlock_resp::text::escape;
 use warlock_store::{RedisBackend, RedisFault};
 use warlock_wal::{AnchoredPath, IDENTITY_FILE};
@@ -159,7 +160,8 @@ fn connect(settings: &Settings, data_dir: &AnchoredPath) -> Result<Link, LinkErr
     };
     let mut target = Target::of(address);
     if let Some(path) = &settings.backend.password_file {
-        let password = fs::read_to_string(path).map_err(LinkError::PasswordFile)?;
+        let password = text_file::read_string(path, warlock_settings::FILE_LENGTH_MAX);
+        let password = password.map_err(LinkError::PasswordFile)?;
         target.password = Some(password.trim().to_owned());
     }
     let (mut link, record) = (Link::open(target, None, &directory)?, directory.join(ADDRESS_FILE));

@@ -1,7 +1,6 @@
 //! Reads the operator's certificates, and reads them again when they change (A12).
 
-use std::fs::File;
-use std::io::Read as _;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,6 +8,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use warlock_client::internal::pem::{Certificates, private_key};
+use warlock_client::text_file;
 use warlock_node::access::status::CertificateNotice;
 use warlock_settings::TlsSettings;
 
@@ -225,13 +225,10 @@ impl Group {
 
 impl Content {
     fn read(setting: &'static str, path: &Path) -> Self {
-        let mut bytes = Vec::new();
-        let limit = FILE_LENGTH_MAX as u64 + 1;
-        let bytes = match File::open(path).and_then(|it| it.take(limit).read_to_end(&mut bytes)) {
-            Ok(0..=FILE_LENGTH_MAX) => Ok(bytes),
-            Ok(_) => Err(format!("it is longer than {FILE_LENGTH_MAX} bytes")),
-            Err(error) => Err(format!("{error}. The node's user must be able to read it")),
-        };
+        let bytes = text_file::read(path, FILE_LENGTH_MAX).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => error.to_string(),
+            _ => format!("{error}. The node's user must be able to read it"),
+        });
         Self { setting, path: path.to_owned(), bytes }
     }
 

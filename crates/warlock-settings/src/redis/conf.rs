@@ -107,7 +107,10 @@ impl Reader {
                     let complaint = format!("more than {INCLUDES_MAX} files, or a file itself");
                     return Err(problem(&directive, complaint));
                 }
-                self.file(&file, &text::read(&file).map_err(unreadable)?.text)?;
+                self.file(
+                    &file,
+                    &String::from_utf8_lossy(&text::read(&file).map_err(unreadable)?),
+                )?;
             }
         }
         Ok(())

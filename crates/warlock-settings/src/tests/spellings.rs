@@ -174,6 +174,8 @@ fn a_file_may_be_saved_by_any_editor_up_to_a_limit() {
     {
         assert_eq!(read(bytes), layers(GOOD).settings());
     }
-    assert!(read((longest + "x").as_bytes()).unwrap_err().to_string().contains("4 MiB"));
+    assert!(
+        read((longest + "x").as_bytes()).unwrap_err().to_string().contains("longer than 4194304")
+    );
     assert!(read(b"REDIS0011\xfa").unwrap_err().to_string().contains("warlock-admin import"));
 }

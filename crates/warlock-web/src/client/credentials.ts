@@ -7,6 +7,11 @@ import { checkedPems } from './pem.js';
 import { builtin, nodeProcess } from './system.js';
 
 const FILE_BYTES_MAX = 1024 * 1024;
+/** No UTF-8 begins as a byte order mark of UTF-16 does. */
+const UTF16_BY_FIRST_BYTE = new Map<number | undefined, string>([
+  [0xff, 'utf-16le'],
+  [0xfe, 'utf-16be'],
+]);
 
 /** How long a request waits for the files: usually, and after its login was refused. */
 const READ_WAIT_MS = 50;
@@ -101,11 +106,10 @@ function readText(path: string): string {
 }
 
 function decode(path: string, bytes: Uint8Array): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-  } catch {
-    throw new TypeError(`${path} is not text in UTF-8; certificates and keys must be PEM`);
-  }
+  const encoding = UTF16_BY_FIRST_BYTE.get(bytes[0]) ?? 'utf-8';
+  const text = new TextDecoder(encoding).decode(bytes);
+  if (!text.includes('\0') && !text.includes('\ufffd')) return text.replace(/\r\n?/g, '\n');
+  throw new TypeError(`${path} is not text in UTF-8; certificates and keys must be PEM`);
 }
 
 function checked(identity: Identity): Identity {

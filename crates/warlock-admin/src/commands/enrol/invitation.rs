@@ -7,13 +7,12 @@
 //! It is one word for a shell. A join token ends at the first `+`, so the whole also serves as the
 //! content of `cluster.token_file`.
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha2::{Digest as _, Sha256};
-use warlock_client::Client;
+use warlock_client::{Client, text_file};
 use warlock_errors::ErrorCode;
 use warlock_node::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::status::MembershipFacts;
@@ -67,20 +66,12 @@ impl Invitation {
 
     /// Reads a file, or standard input for `-`.
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
-        let (mut bytes, limit) = (Vec::new(), FILE_BYTES_MAX as u64 + 1);
         let read = match path == Path::new("-") {
-            true => io::stdin().take(limit).read_to_end(&mut bytes),
-            false => File::open(path).and_then(|it| it.take(limit).read_to_end(&mut bytes)),
+            true => text_file::read_from(io::stdin(), FILE_BYTES_MAX),
+            false => text_file::read(path, FILE_BYTES_MAX),
         };
-        match read {
-            Ok(..=FILE_BYTES_MAX) => {
-                // What remains of UTF-16 is ASCII.
-                bytes.retain(|it| *it != 0);
-                Self::parse(&String::from_utf8_lossy(&bytes))
-            }
-            Ok(_) => Err(unusable(&format!("is not in a file of over {FILE_BYTES_MAX} bytes"))),
-            Err(error) => Err(unusable(&format!("cannot be read: {}: {error}", path.display()))),
-        }
+        let unread = |error| unusable(&format!("cannot be read: {}: {error}", path.display()));
+        Self::parse(&String::from_utf8_lossy(&read.map_err(unread)?))
     }
 
     /// Finds the token in a text. No error quotes any of it.

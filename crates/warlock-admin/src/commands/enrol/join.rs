@@ -112,7 +112,7 @@ fn choose(
             Some(&file.settings.host),
             &invitation.members,
         )?;
-        let file = file.moved_to(&host);
+        let file = file.moved_to(&host)?;
         require_same(enrolment, &file.settings, request)?;
         enrolment.check_directory(&file.settings.data_dir, false)?;
         return Ok(file);

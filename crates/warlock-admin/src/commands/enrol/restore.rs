@@ -139,7 +139,8 @@ fn choose(
 ) -> Result<Written, Failure> {
     let place = &request.place;
     if let Found::Written(file) = Found::on(&enrolment.machine)? {
-        let file = file.moved_to(&enrolment.choose_host(place, Some(&file.settings.host), &[])?);
+        let file =
+            file.moved_to(&enrolment.choose_host(place, Some(&file.settings.host), &[])?)?;
         return super::init::require_same(enrolment, &file.settings, request).map(|()| file);
     }
     enrolment.refuse_edited()?;

@@ -78,7 +78,7 @@ pub(in crate::commands) async fn prepare(
             .advise("Both would grant the same locks."));
     }
     let is_new = member.addresses.get(&member.node) != Some(&peer);
-    let file = file.moved_to(host);
+    let file = file.moved_to(host)?;
     write_file(&machine.settings_file(), &file.text, 0o644)?;
     if is_new {
         write_file(&data_dir.join(MOVES_FILE), &lines, 0o644)?;

@@ -1,12 +1,12 @@
 //! Turns the settings of the founders of a cluster into changes for the log.
 
 use std::fs::File;
-use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
+use warlock_client::text_file;
 use warlock_node::client::parse_users_file;
 use warlock_node::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::{JoinToken, Terms, TokenFile};
@@ -119,13 +119,13 @@ pub(in crate::cluster) fn read_users(
     path: &Path,
     store: Option<&Reader>,
 ) -> Result<Change, String> {
-    let bytes = read_most(path, USERS_LENGTH + 1);
+    let bytes = text_file::read(path, USERS_LENGTH);
     parse_users_file(&bytes.map_err(|error| format!("cannot read it: {error}"))?, store)
 }
 
 /// Reads `cluster.token_file`.
 fn read_token(path: &Path) -> Result<TokenFile, SecurityFileError> {
-    let bytes = read_most(path, TOKEN_FILE_BYTES_MAX + 1);
+    let bytes = File::open(path).and_then(|file| text_file::decode(file, TOKEN_FILE_BYTES_MAX));
     let unusable = |why: &str| SecurityFileError::new(TOKEN_FILE, path, why);
     let bytes = bytes.map_err(|error| unusable(&format!("cannot read it: {error}")))?;
     TokenFile::parse(&bytes).map_err(|error| unusable(&error.to_string()))
@@ -193,12 +193,6 @@ pub(super) fn shared_token(
              the peer address of a member, and without cluster.initial_members",
         ),
     }
-}
-
-fn read_most(path: &Path, length: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(length as u64).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// Applies the changes to an empty state. If the log refused them, the cluster would never open.

@@ -4,12 +4,13 @@ use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use warlock_client::text_file;
 use warlock_node::{Export, ExportError, ExportOptions};
 use warlock_runtime::keyring::{Fingerprint, Keys};
 use warlock_wal::{FsFile, KEYRING_FILE};
 
 /// The longest key file, in bytes.
-const FILE_BYTES_MAX: u64 = 256 * 1024;
+const FILE_BYTES_MAX: usize = 256 * 1024;
 
 /// A keyring of the old cluster. Its secret also proves to the old nodes that they have ended.
 #[derive(Debug)]
@@ -23,12 +24,13 @@ impl KeyFile {
     /// Reads a keyring, or the hexadecimal copy that `warlock-admin cert save-key` writes.
     pub(crate) fn read(path: &Path) -> io::Result<Self> {
         let mut bytes = Vec::new();
-        File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-        // What remains of UTF-16 and of a byte order mark is ASCII.
-        let text = Vec::from_iter(bytes.iter().copied().filter(|it| (1..128).contains(it)));
-        let lines = text.split(|it| *it == b'\n').map(<[u8]>::trim_ascii);
-        let digits = Vec::from_iter(lines.filter(|it| !it.starts_with(b"#"))).concat();
-        let bytes = hex::decode(digits).unwrap_or(bytes);
+        File::open(path)?.take(FILE_BYTES_MAX as u64).read_to_end(&mut bytes)?;
+        if Keys::from_file(&bytes).is_none() {
+            let text = text_file::read_from(&*bytes, FILE_BYTES_MAX)?;
+            let lines = text.split(|it| *it == b'\n').map(<[u8]>::trim_ascii);
+            let digits = Vec::from_iter(lines.filter(|it| !it.starts_with(b"#"))).concat();
+            bytes = hex::decode(digits).unwrap_or_default();
+        }
         let damaged =
             || io::Error::other("it is not from `warlock-admin cert save-key`, or damaged");
         Ok(Self {

@@ -8,7 +8,7 @@ use crate::base::limits::{USERS_LENGTH, USERS_MAX};
 use crate::log::entry::User;
 
 impl UsersChange {
-    /// The change that loads a users file. It holds no password (A7).
+    /// The change that loads a users file with Unix line ends. It holds no password (A7).
     ///
     /// # Errors
     /// A sentence about the first line that is wrong. It holds no password either.
@@ -16,12 +16,8 @@ impl UsersChange {
         if bytes.len() > USERS_LENGTH {
             return Err(format!("the file has more than {USERS_LENGTH} bytes"));
         }
-        if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
-            return Err("the file is in UTF-16: save it as UTF-8".to_owned());
-        }
-        let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
         let (mut users, mut first_lines) = (Vec::new(), BTreeMap::new());
-        for (number, line) in (1_usize..).zip(text.split(|byte| *byte == b'\n')) {
+        for (number, line) in (1_usize..).zip(bytes.split(|byte| *byte == b'\n')) {
             let words: Vec<&[u8]> = rules::split(line).collect();
             if words.first().is_none_or(|word| word.starts_with(b"#")) {
                 continue;

@@ -183,8 +183,7 @@ fn a_password_in_place_of_the_name_is_refused_and_not_repeated() {
 #[test]
 fn a_file_loads_as_editors_save_it() {
     let mut users = Users::default();
-    let text =
-        "\u{feff}# Users\r\n\r\n  user a\ton  >secret (+get  ~a)\r\n #user b\nuser default off";
+    let text = "# Users\r\n\r\n  user a\ton  >secret (+get  ~a)\r\n #user b\nuser default off";
     load(&mut users, text).unwrap();
     let expected = format!(
         "user a on sanitize-payload #{SECRET} resetchannels -@all (~a resetchannels -@all +get)\n\
@@ -205,7 +204,6 @@ fn a_file_loads_as_editors_save_it() {
         let error = load(&mut users, text).unwrap_err();
         assert!(error.starts_with(why), "{error}");
     }
-    assert!(UsersChange::of_file(b"\xff\xfeu\0", &catalog).unwrap_err().contains("UTF-16"));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 """Reads credentials files. No message quotes what may hold a password."""
 
+import codecs
 import os
 import re
 from pathlib import Path
@@ -32,13 +33,15 @@ def read_file(path: File) -> str:
         content = file.read(FILE_BYTES_MAX + 1)
     if len(content) > FILE_BYTES_MAX:
         raise ValueError(f"{path} has more than 1 MiB, which is too much for credentials")
-    return content.decode(errors="surrogateescape")
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        content = content.decode("utf-16", errors="replace").encode()
+    return b"\n".join(content.splitlines()).decode(errors="surrogateescape")
 
 
 def read_credentials(source: Source) -> dict[str, str]:
     """The values of `username`, `password`, `ca`, `certificate` and `key` that the file has."""
     text, path = source.read(), source.path
-    if re.search("[\udc80-\udcff]", text):
+    if re.search("[\0\udc80-\udcff]", text):
         raise ValueError(f"{path} is not text in UTF-8")
     parts: dict[str, str] = {}
     section, is_in_block = None, False

@@ -30,7 +30,7 @@ final class CredentialsFile {
         StringBuilder section = null;
         boolean isInBlock = false;
         int number = 0;
-        for (String rawLine : text(path).split("\n")) {
+        for (String rawLine : text(path).split("\r\n?|\n")) {
             String line = (rawLine.startsWith("\ufeff") ? rawLine.substring(1) : rawLine).strip();
             String position = "line " + ++number + ": ";
             Matcher setting = SETTING.matcher(line);
@@ -73,7 +73,14 @@ final class CredentialsFile {
             if (content.length > BYTES_MAX) {
                 throw new IOException("it has more than 1 MiB");
             }
-            return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(content)).toString();
+            // No UTF-8 begins as a byte order mark of UTF-16 does.
+            boolean isWide = content.length > 0 && Byte.toUnsignedInt(content[0]) >= 0xfe;
+            var charset = isWide ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
+            String text = charset.newDecoder().decode(ByteBuffer.wrap(content)).toString();
+            if (text.contains("\0")) {
+                throw new CharacterCodingException();
+            }
+            return text;
         } catch (CharacterCodingException error) {
             throw new IOException("it is not in UTF-8", error);
         }
