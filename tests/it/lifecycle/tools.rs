@@ -146,12 +146,16 @@ impl Tools {
         if self.life.draw.below(2) == 0 {
             node.call("FLUSHALL");
         }
-        let (code, import) = self.run_beside_writers(&line);
+        // The file has keys of the other writers, whose flushes would fail the import.
+        let (code, import) = self.run(&line);
+        let has_leftovers = import["left_over"] != Json::Array(Vec::new());
         let lost = import["skipped"].as_array().unwrap().iter().filter(|it| it["lost"] == true);
         let count = |it: &Json| usize::try_from(it["count"].as_u64().unwrap()).unwrap();
         let (lost, session_keys) = (lost.map(count).sum::<usize>(), session_keys.map_or(0, count));
         let differing = self.differences(&expected);
-        assert_eq!(code, if lost == 0 { 0 } else { 9 }, "{import}");
+        // The import cannot tell the keys that outlast a flush from those of a killed one.
+        let whole = if lost == 0 { 0 } else { 9 };
+        assert_eq!(code, if has_leftovers { 10 } else { whole }, "{import}");
         // The file has the feeds as streams, which the import cannot write.
         assert!(differing.len() + feeds.len() <= lost + session_keys, "{differing:#?} {import}");
     }

@@ -599,8 +599,8 @@ pub(crate) struct Import {
     #[arg(long)]
     pub(crate) follow: bool,
     /// Import into a cluster that has keys. Keys and function libraries that the source also has
-    /// are overwritten. The others stay, and do not count as differences. An import from etcd first
-    /// deletes all etcd keys and leases.
+    /// are overwritten. The others stay, and do not count as differences, unless the last import
+    /// has not finished. An import from etcd first deletes all etcd keys and leases.
     #[arg(long)]
     pub(crate) replace: bool,
     /// The master to import, if the source is a Sentinel that monitors several.

@@ -18,7 +18,7 @@ const VOTERS_MAX: usize = 7;
 
 const SILENT: &str = "it gives this machine no answer at";
 
-const KILLED_IMPORT: &str = "an import was killed, so keys are missing and TTLs may be wrong: \
+const KILLED_IMPORT: &str = "an import has not finished, so keys and TTLs may be wrong: \
     import again with --replace, or into an emptied cluster";
 
 /// The state of a cluster, from best to worst.
@@ -39,7 +39,7 @@ pub(crate) struct Survey {
     asked: u16,
     status: Status,
     others: Vec<(u16, Status)>,
-    /// The data is that of an import that was killed.
+    /// The data is that of an import that has ended without finishing.
     pub(crate) has_killed_import: bool,
 }
 

@@ -17,6 +17,7 @@ use crate::cli::undo::CopyBack;
 use crate::cluster::query::{describe, warlock};
 use crate::cluster::status::Status;
 use crate::import::backup::Converted;
+use crate::import::flushes::displaces;
 use crate::import::undo::{Census, Copy, Named, Room, Selection, Tally};
 use crate::output::failure::Failure;
 use crate::output::{Output, bytes, counted};
@@ -128,14 +129,10 @@ pub(super) async fn copy_back(
     Ok(summarize(&tally, left_out.as_deref(), request, output))
 }
 
-/// Whether one of the databases was flushed after the last act that has this text.
+/// Whether one of the databases was flushed or swapped after the last act that has this text.
 fn is_flushed_since(acts: &[(u64, String)], text: &str, databases: &[u8]) -> bool {
-    let empties = |act: &str| {
-        let names = |database| act.contains(&format!("database {database} "));
-        act.starts_with("FLUSHALL") || (act.starts_with("FLUSHDB") && databases.iter().any(names))
-    };
     let last = acts.iter().rposition(|it| it.1.contains(text));
-    last.is_some_and(|last| acts[last..].iter().any(|it| empties(&it.1)))
+    last.is_some_and(|last| acts[last..].iter().any(|it| displaces(&it.1, databases)))
 }
 
 fn summarize(

@@ -27,7 +27,7 @@ const LEVEL_WITHIN: Duration = Duration::from_secs(1);
 pub(super) struct Follower<'a> {
     pub(super) writer: &'a mut Writer,
     pub(super) deadlines: &'a mut HeldDeadlines,
-    pub(super) libraries: &'a Libraries,
+    pub(super) libraries: &'a mut Libraries,
     pub(super) progress: &'a Progress,
     /// Writes that were repeated.
     pub(super) writes: &'a mut u64,
@@ -155,6 +155,9 @@ impl Follower<'_> {
         }
         if words[0] == b"XADD" && remove_producer(&mut words) {
             self.note_producers(database, &words[1]);
+        }
+        if sweeps(&words[0]) {
+            self.writer.flushes.note_sweep(&words);
         }
         self.deadlines.adapt(&mut words);
         self.writer.push(database, purpose, words.iter().map(Vec::as_slice));

@@ -15,6 +15,7 @@ use super::endpoint::Endpoint;
 use super::files::Files;
 use super::follow::clear::clear_named_keys;
 use super::follow::{Follower, Stream};
+use super::leftovers::Leftovers;
 use super::libraries::Libraries;
 use super::limits::{CLOCK_TOLERANCE_MS, READ_LENGTH};
 use super::load::Loader;
@@ -58,6 +59,7 @@ pub(super) fn run(
     let libraries = Libraries::of(&mut cluster, options.replace)?;
     let mut job = Job {
         takes_over: marker.is_some(),
+        may_have_leftovers: false,
         writer: Writer::new(cluster, marker)?,
         deadlines: HeldDeadlines::new(false, 0),
         libraries,
@@ -76,8 +78,9 @@ pub(super) fn run(
             warnings.into_iter().for_each(|text| job.warn(text));
         }
     }
-    job.warn_of_earlier_keys(has_keys && options.follow);
+    job.warn_of_earlier_keys(has_keys && options.follow && !job.takes_over);
     if !options.verify_only {
+        job.writer.flushes.begin(&mut job.writer.cluster)?;
         let copied = match &mut servers {
             Some(servers) => job.take_servers(&mut servers.sources, options),
             None => files.as_mut().map_or(Ok(()), |files| job.take_files(files, has_keys)),
@@ -98,8 +101,10 @@ pub(super) fn run(
 }
 
 struct Job<'a> {
-    /// An earlier import was killed, and has left its marker and its placeholder deadlines.
+    /// An earlier import has left its marker, and perhaps its placeholder deadlines.
     takes_over: bool,
+    /// What that import has copied is still to be compared with the copy.
+    may_have_leftovers: bool,
     writer: Writer,
     deadlines: HeldDeadlines,
     libraries: Libraries,
@@ -125,13 +130,6 @@ impl Job<'_> {
     }
 
     fn warn_of_earlier_keys(&mut self, follows_onto_keys: bool) {
-        if self.takes_over {
-            self.warn(
-                "an earlier import was killed: keys that it copied stay, even if the source has \
-                 deleted them since"
-                    .into(),
-            );
-        }
         if follows_onto_keys {
             self.warn(
                 "the cluster has keys: a followed write to one that is not in the copy builds on \
@@ -170,6 +168,7 @@ impl Job<'_> {
         if has_keys {
             clear_named_keys(files, &mut self.writer)?;
         }
+        self.list_earlier_keys()?;
         self.copy("file", |loader| files.read_copy(&mut |event| loader.visit(event)))?;
         self.follower(false).replay(files)
     }
@@ -178,16 +177,37 @@ impl Job<'_> {
     fn take_servers(&mut self, sources: &mut [Source], options: &Import) -> Result<(), Failure> {
         let keys = sources.iter_mut().map(Source::keys).sum::<Result<_, _>>()?;
         self.deadlines = HeldDeadlines::new(options.follow, self.ahead_ms);
+        self.list_earlier_keys()?;
         let mut streams = Vec::new();
         for source in sources.iter_mut() {
             streams.extend(self.take_server(source, options, keys)?.filter(|_| options.follow));
         }
         self.copy_users(sources)?;
-        if options.follow {
+        // A followed write would build on a key that the source has deleted.
+        if options.follow && !self.has_leftovers()? {
             self.follower(options.replace || sources.len() > 1).follow(&mut streams, sources)?;
             self.copy_users(sources)?;
         }
         Ok(())
+    }
+
+    /// Notes the keys that an unfinished import may have copied.
+    fn list_earlier_keys(&mut self) -> Result<(), Failure> {
+        if self.takes_over {
+            self.writer.leftovers = Leftovers::of(&mut self.writer.cluster)?;
+            self.may_have_leftovers = true;
+        }
+        Ok(())
+    }
+
+    /// Whether the cluster has more than the copy, after an unfinished import. It looks only once.
+    fn has_leftovers(&mut self) -> Result<bool, Failure> {
+        if std::mem::take(&mut self.may_have_leftovers) {
+            let Writer { cluster, leftovers, .. } = &mut self.writer;
+            std::mem::take(leftovers).name(cluster, &mut self.report.left_over)?;
+            self.libraries.name_leftovers(cluster, &mut self.report.left_over)?;
+        }
+        Ok(!self.report.left_over.is_empty())
     }
 
     /// Brings the users of the cluster up to date, if that is wanted.
@@ -297,7 +317,8 @@ impl Job<'_> {
         Follower { writer, deadlines, libraries, progress, writes: &mut report.writes, is_shared }
     }
 
-    /// Leaves the cluster with its true deadlines and without the marker, as far as it can.
+    /// Leaves the cluster with its true deadlines, as far as it can. The marker stays unless all
+    /// went well.
     fn finish(&mut self, copied: Result<(), Failure>) -> Result<(), Failure> {
         let mut result = copied;
         if self.writer.has_sent() || result.is_ok() {
@@ -306,7 +327,14 @@ impl Job<'_> {
                 self.deadlines.adopt_abandoned();
             }
             let released = self.deadlines.release_all(&mut self.writer, self.progress);
-            result = result.and(released.and_then(|()| self.writer.finish()));
+            result = result.and(released).and_then(|()| {
+                let is_exact = !self.has_leftovers()?;
+                self.writer.finish(is_exact)
+            });
+            if result.as_ref().is_err_and(|it| it.code != ErrorCode::TimedOut) {
+                // The first failure is the one to report.
+                _ = self.writer.abandon();
+            }
         }
         self.report.skipped = std::mem::take(&mut self.writer.skipped);
         for address in std::mem::take(&mut self.writer.silent) {

@@ -1,12 +1,12 @@
 //! Function libraries: reads them from a server, and protects those that the cluster has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use warlock_resp::Value;
 
 use super::connection::{bytes, named};
 use super::endpoint::Endpoint;
-use super::report::Reason;
+use super::report::{Reason, Tally};
 use super::writer::{Purpose, Writer};
 use crate::output::failure::Failure;
 
@@ -38,13 +38,15 @@ pub(super) struct Libraries {
     own: Codes,
     /// Those of the copies so far.
     copied: Codes,
+    /// The names of all that the source has loaded.
+    loaded: BTreeSet<Vec<u8>>,
     may_replace: bool,
 }
 
 impl Libraries {
     pub(super) fn of(cluster: &mut dyn Endpoint, may_replace: bool) -> Result<Self, Failure> {
         let own = list(cluster)?.map_err(|text| super::refusal("FUNCTION LIST", &text))?;
-        Ok(Self { own, copied: Codes::new(), may_replace })
+        Ok(Self { own, copied: Codes::new(), loaded: BTreeSet::new(), may_replace })
     }
 
     /// Loads a library of a copy. Each shard of a Redis Cluster has its own, usually the same.
@@ -60,12 +62,13 @@ impl Libraries {
     }
 
     /// Repeats a `FUNCTION` command of the source, unless it would harm a library of the cluster.
-    pub(super) fn repeat(&self, writer: &mut Writer, words: &[&[u8]]) {
+    pub(super) fn repeat(&mut self, writer: &mut Writer, words: &[&[u8]]) {
         let subcommand = words.get(1).map(|word| word.to_ascii_uppercase()).unwrap_or_default();
         let last = words.last().copied().unwrap_or_default();
         if let Some((reason, name)) = self.objection(&subcommand, last) {
             writer.skipped.note(reason, "", 0, name);
         } else if subcommand == b"LOAD" {
+            self.loaded.insert(name(last).to_vec());
             let words = [b"FUNCTION", &b"LOAD"[..], b"REPLACE", last];
             writer.push(0, Purpose::Write, words.into_iter());
         } else {
@@ -73,6 +76,20 @@ impl Libraries {
             let purpose = if subcommand == b"DELETE" { Purpose::Message } else { Purpose::Write };
             writer.push(0, purpose, words.iter().copied());
         }
+    }
+
+    /// Names those that the cluster had before the import, still has, and the source lacks.
+    pub(super) fn name_leftovers(
+        &self,
+        cluster: &mut dyn Endpoint,
+        tally: &mut Tally,
+    ) -> Result<(), Failure> {
+        let present = Self::of(cluster, self.may_replace)?.own;
+        let is_left = |name: &&Vec<u8>| present.contains_key(*name) && !self.loaded.contains(*name);
+        for name in self.own.keys().filter(is_left) {
+            tally.note(Reason::Extra, "function library", 0, name);
+        }
+        Ok(())
     }
 
     /// Why a subcommand with this last word is left out, and a name for the summary.
@@ -126,7 +143,8 @@ mod tests {
         ] {
             for (may_replace, expected) in [(false, plain), (true, replacing)] {
                 let own = [(b"own".to_vec(), code.into())].into();
-                let libraries = Libraries { own, copied: [].into(), may_replace };
+                let libraries =
+                    Libraries { own, copied: [].into(), loaded: [].into(), may_replace };
                 let found = libraries.objection(subcommand.as_bytes(), last.as_bytes());
                 assert_eq!(found.map(|(reason, _)| reason), expected, "{subcommand} {last}");
             }

@@ -127,6 +127,7 @@ impl<'a> Loader<'a> {
             return;
         }
         self.keys += 1;
+        self.writer.leftovers.remove(self.database, &self.key);
         if let Some(deadline) = self.deadline.take() {
             self.command(&["PEXPIREAT"], &[deadline.as_bytes()]);
         } else if self.open != Some("MSET") {

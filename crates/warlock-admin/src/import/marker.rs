@@ -137,7 +137,8 @@ impl Marker {
         Calls::open(cluster)
     }
 
-    fn close(&mut self, cluster: &mut Cluster) {
+    /// Ends the session, and leaves the key as it is.
+    pub(super) fn close(&mut self, cluster: &mut Cluster) {
         self.calls.take().inspect(|calls| Calls::close(cluster, calls.session()));
     }
 

@@ -17,7 +17,7 @@ use crate::output::failure::Failure;
 #[derive(Default)]
 pub(super) struct Found {
     pub(super) has_keys: bool,
-    /// The marker of an import that was killed.
+    /// The marker of an import that has ended without finishing.
     pub(super) marker: Option<Value>,
 }
 
@@ -32,7 +32,7 @@ pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Resu
     if marker.is_some() && (!options.replace || cluster.has_client(MARKER)) {
         return Err(Failure {
             code: ErrorCode::ImportFailed,
-            message: "another import is under way, or was killed".to_owned(),
+            message: "another import is under way, or has not finished".to_owned(),
             next: "Wait for its end. If none runs, add --replace, or run `exec FLUSHALL`, which \
                    deletes all keys.",
         });

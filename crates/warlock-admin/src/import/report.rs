@@ -26,6 +26,8 @@ pub(super) struct Report {
     /// Users that were copied, if that was asked for.
     pub(super) users: Option<u64>,
     pub(super) skipped: Tally,
+    /// What the source lacks, and an unfinished import may have copied.
+    pub(super) left_over: Tally,
     /// The source was written to while it was read key by key.
     pub(super) source_changed: bool,
     /// Nodes that hung, and may still write strings of the copy again.
@@ -224,7 +226,7 @@ impl Report {
                 text += &format!("{} copied\n", counted(users, "user"));
             }
             text += match skipped.is_empty() {
-                true if !is_complete || self.source_changed || self.is_in_doubt() => "",
+                true if !is_complete || self.is_inexact() || self.is_in_doubt() => "",
                 true if keys + writes == 0 => "the source holds no keys\n",
                 true => "nothing was skipped\n",
                 false => "skipped:\n",
@@ -233,6 +235,14 @@ impl Report {
             if self.source_changed {
                 text += "the source has changed during the scan, so keys may be missing, stale or \
                          doubled: stop its writers, empty the cluster, and import again\n";
+            }
+            if !self.left_over.is_empty() {
+                text += "an earlier import has not finished, and the source may have deleted these \
+                         since:\n";
+                text += &self.left_over.lines();
+                text += "empty the cluster with FLUSHALL and FUNCTION FLUSH, and import again. If \
+                         they are the cluster's own, first delete only the key \
+                         warlock-admin:import in database 15\n";
             }
         }
         if let Some(Comparison { keys, equal, differences }) = &self.verified {
@@ -255,11 +265,16 @@ impl Report {
         self.unanswered > 0 && self.verified.is_none()
     }
 
+    /// Whether the cluster may have data that the source does not have.
+    const fn is_inexact(&self) -> bool {
+        self.source_changed || !self.left_over.is_empty()
+    }
+
     pub(super) fn exit_code(&self) -> ExitCode {
-        let differs = self.source_changed || self.verified.as_ref().is_some_and(|it| !it.equal);
+        let differs = self.is_inexact() || self.verified.as_ref().is_some_and(|it| !it.equal);
         ExitCode::from(match () {
             () if !self.silent_nodes.is_empty() || self.is_in_doubt() => AdminExit::Unknown.code(),
-            () if self.skipped.has_losses() && !self.source_changed => AdminExit::LeftOut.code(),
+            () if self.skipped.has_losses() && !self.is_inexact() => AdminExit::LeftOut.code(),
             () if differs => AdminExit::ImportDiffers.code(),
             () => 0,
         })

@@ -16,6 +16,8 @@ use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 use super::cluster::{AttemptError, Cluster};
 use super::connection::{Requests, bytes, items, parse};
 use super::endpoint::Endpoint;
+use super::flushes::Flushes;
+use super::leftovers::Leftovers;
 use super::limits::{
     BATCH_COMMANDS, BATCH_LENGTH, PIPELINE_COMMANDS, PIPELINE_LENGTH, REQUEST_LENGTH,
 };
@@ -31,6 +33,8 @@ pub(super) struct Writer {
     pub(super) cluster: Cluster,
     /// What was not imported.
     pub(super) skipped: Tally,
+    pub(super) flushes: Flushes,
+    pub(super) leftovers: Leftovers,
     /// Commands that were executed, and whose replies were lost.
     pub(super) unanswered: u64,
     /// Nodes that did not answer a pipeline, and may still execute it.
@@ -73,7 +77,7 @@ struct Entry {
 }
 
 impl Writer {
-    /// `abandoned` is the marker of a killed import, which this one takes over.
+    /// `abandoned` is the marker of an unfinished import, which this one takes over.
     pub(super) fn new(mut cluster: Cluster, abandoned: Option<Value>) -> Result<Self, Failure> {
         let mut marker = Marker::new(MARKER);
         marker.held = abandoned.unwrap_or(Value::Null);
@@ -83,6 +87,8 @@ impl Writer {
         Ok(Self {
             cluster,
             skipped: Tally::default(),
+            flushes: Flushes::default(),
+            leftovers: Leftovers::default(),
             unanswered: 0,
             request_length_max: limit.unwrap_or(REQUEST_LENGTH),
             name: format!("{}-{}", super::now_ms(), std::process::id()),
@@ -112,6 +118,7 @@ impl Writer {
         purpose: Purpose,
         words: impl ExactSizeIterator<Item = &'a [u8]>,
     ) {
+        self.flushes.note_write(database);
         let start = self.bytes.len();
         encode_request(words, &mut self.bytes);
         let entry = Entry { database, purpose, place: start..self.bytes.len() };
@@ -148,11 +155,23 @@ impl Writer {
         Ok(broken.len() as u64)
     }
 
-    /// Flushes, and takes the marker away, which is still there unless the cluster was emptied.
-    pub(super) fn finish(&mut self) -> Result<(), Failure> {
+    /// Flushes, and checks that no other client has emptied a database. Takes the marker away if
+    /// the cluster `is_exact`.
+    pub(super) fn finish(&mut self, is_exact: bool) -> Result<(), Failure> {
         self.flush()?;
         self.claim()?;
-        self.marker.remove(&mut self.cluster)
+        self.flushes.refuse_others(&mut self.cluster)?;
+        if is_exact { self.marker.remove(&mut self.cluster) } else { self.abandon() }
+    }
+
+    /// Leaves the marker behind. Sets it again if another client has deleted it, but not all keys.
+    pub(super) fn abandon(&mut self) -> Result<(), Failure> {
+        if self.marker.read(&mut self.cluster)? == Value::Null && self.cluster.keys()? > 0 {
+            self.marker.held = Value::Null;
+            self.claim()?;
+        }
+        self.marker.close(&mut self.cluster);
+        Ok(())
     }
 
     /// Whether what waits would fill so many transactions, or a pipeline.

@@ -1,12 +1,14 @@
-//! An import that was killed, and the backups of its data.
+//! An import that was killed or has failed, and the backups of its data.
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
+use rustix::process::Signal;
 use warlock_support::needs;
-use warlock_tests::{Cluster, Node, Redis, eventually, operate};
+use warlock_tests::{Cluster, Node, Redis, admin, eventually, operate};
 
-use super::{import, level};
+use super::{import, level, reasons};
 
 fn await_status(cluster: &Cluster, start: &str, part: &str) {
     eventually(start, || {
@@ -47,11 +49,65 @@ fn replace_takes_over_from_a_killed_import_and_not_from_a_running_one() {
     redis.run("DEL gone; SET late write");
     assert_eq!(import(&cluster, &[&url]).0, 1);
     let (code, summary) = import(&cluster, &[&url, "--replace", "--verify"]);
-    assert!(code == 0 && summary["warnings"].to_string().contains("killed"), "{code} {summary}");
+    assert!(code == 10 && summary["left_over"][0]["count"] == 2, "{code} {summary}");
     assert_eq!(client.text(&["MGET", "own", "session", "late"]), "[kept me write]");
     assert_eq!(client.text(&["PEXPIRETIME", "gone"]), deadline);
     assert_eq!(client.text(&["EXPIRETIME", "own"]), "99999999999");
+    await_status(&cluster, "degraded", "import");
+    let last = format!("redis://{}/15", cluster.node(1).client);
+    let words = ["--addr", &last, "exec", "DEL", "warlock-admin:import"];
+    assert!(Command::new(admin()).args(words).output().unwrap().status.success());
+    assert_eq!(import(&cluster, &[&url, "--replace"]).0, 0);
     await_status(&cluster, "healthy", "");
+}
+
+#[test]
+fn no_import_after_a_lost_source_ends_well_with_what_that_has_deleted() {
+    needs!("redis-server");
+    let cluster = Cluster::start();
+    let mut redis = Redis::start(&cluster, &[]);
+    let library = "#!lua name=mine\nredis.register_function('f', function() return 1 end)";
+    redis.client.ok(&["FUNCTION", "LOAD", library]);
+    redis.run("MSET done 1 due 1");
+    let follower = level(&cluster, &redis, &[]);
+    redis.run("CLIENT KILL TYPE replica");
+    assert_eq!(follower.finish().code, Some(4));
+    await_status(&cluster, "degraded", "import");
+
+    redis.run("DEL done; FUNCTION DELETE mine; SAVE");
+    let (url, file) = (redis.url.clone(), redis.directory.join("dump.rdb"));
+    for way in [&[&*url][..], &[&url, "--scan"], &[&url, "--follow"], &[file.to_str().unwrap()]] {
+        let (code, summary) = import(&cluster, &[way, &["--replace"]].concat());
+        assert_eq!(code, 10, "{way:?} {summary}");
+        assert_eq!(reasons(&summary["left_over"]), ["extra 1 done", "extra 1 mine"]);
+    }
+    let mut client = cluster.node(2).connect();
+    client.ok(&["DEL", "done"]);
+    client.ok(&["FUNCTION", "DELETE", "mine"]);
+    assert_eq!(import(&cluster, &[&url, "--replace"]).0, 0);
+    await_status(&cluster, "healthy", "");
+}
+
+#[test]
+fn a_flush_or_swap_of_an_imported_database_fails_the_import_unless_the_source_made_it() {
+    needs!("redis-server");
+    let cluster = Cluster::start();
+    let mut redis = Redis::start(&cluster, &[]);
+    for (database, command, code) in
+        [("5", "FLUSHDB", 0), ("0", "FLUSHDB", 4), ("0", "SWAPDB 7 0", 4), ("15", "FLUSHDB", 4)]
+    {
+        let mut client = cluster.node(2).connect();
+        client.ok(&["FLUSHALL"]);
+        redis.run("SET k v");
+        let follower = level(&cluster, &redis, &[]);
+        client.ok(&["SELECT", database]);
+        client.ok(&Vec::from_iter(command.split(' ')));
+        redis.run("SWAPDB 0 1; SWAPDB 2 2; FLUSHALL; SET k v; FLUSHDB; SET k v");
+        follower.signal(Signal::INT);
+        let finished = follower.finish();
+        assert_eq!(finished.code, Some(code), "{command} in {database}: {}", finished.log);
+        await_status(&cluster, if code == 0 { "healthy" } else { "degraded" }, "");
+    }
 }
 
 #[test]
