@@ -1,6 +1,7 @@
 //! Reads the files of a machine into one value, for both programs. Nothing is locked or changed.
 
 use std::collections::BTreeMap;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
@@ -16,6 +17,9 @@ pub const ROOT_CREDENTIALS_FILE: &str = "root.credentials";
 
 /// What Redis loads from its directory when it starts.
 const REDIS_DATA: [&str; 3] = ["dump.rdb", "appendonlydir", "appendonly.aof"];
+
+/// How its files begin under any other name: as an RDB file, or as an AOF of commands.
+const REDIS_HEADS: [&[u8]; 4] = [b"REDIS0", b"VALKEY0", b"*2\r\n$6\r\nSELECT\r\n", b"#TS:"];
 
 /// What a machine has besides its settings.
 #[derive(Clone, Debug, Default)]
@@ -93,17 +97,37 @@ impl MachineFiles {
         let founders = settings.cluster.founders_file.as_ref().map(fs::read_to_string);
         let founders = founders.and_then(Result::ok).unwrap_or_default();
         let founders = founders.lines().filter(|line| !line.trim().is_empty());
+        let content = Content::of(data_dir);
+        let usual = REDIS_DATA.iter().map(|name| data_dir.join(name)).find(|it| it.exists());
+        // The files of a node's own backing Redis do not count.
+        let is_new = matches!(content, Content::Nothing | Content::Other(_));
         Self {
-            content: Content::of(data_dir),
+            content,
             join: join_address(data_dir),
             moves: moves(data_dir),
             is_enrolled: settings.joins_on_request() && settings_file.is_some_and(has_root),
-            redis_data: REDIS_DATA.iter().map(|name| data_dir.join(name)).find(|it| it.exists()),
+            redis_data: usual.or_else(|| is_new.then(|| renamed_redis_data(data_dir))?),
             founders: founders.map(Founder::parse).collect::<Option<_>>().unwrap_or_default(),
             has_token: settings.cluster.token_file.as_ref().is_some_and(|it| it.exists()),
             member_note: None,
         }
     }
+}
+
+/// An RDB file, an AOF or the directory of one in `data_dir`, whatever Redis was told to call it.
+fn renamed_redis_data(data_dir: &Path) -> Option<PathBuf> {
+    let entries = |it: &Path| fs::read_dir(it).into_iter().flatten().flatten().map(|it| it.path());
+    let ends_in = |path: &Path, ending: &str| path.extension().is_some_and(|it| it == ending);
+    let has_head = |path: &Path| {
+        let mut head = Vec::new();
+        let read = fs::File::open(path).and_then(|it| it.take(32).read_to_end(&mut head));
+        read.is_ok() && REDIS_HEADS.iter().any(|it| head.starts_with(it))
+    };
+    let is_of_redis = |path: &PathBuf| match path.is_file() {
+        true => ends_in(path, "rdb") || ends_in(path, "aof") || has_head(path),
+        false => entries(path).any(|it| ends_in(&it, "aof")),
+    };
+    entries(data_dir).filter(is_of_redis).min()
 }
 
 /// The address to join that is recorded in `data_dir`.

@@ -10,7 +10,7 @@ use super::given::{Given, HIDDEN, bare, is_secret, without_login};
 use super::home::Home;
 use super::keys::{Key, Kind, Standard, key_of, keys};
 use super::problem::{Place, Problem, Problems};
-use super::redis::{self, Meaning, is_redis_conf, other_ports, setting_of};
+use super::redis::{self, Meaning, UNDECIDED, is_redis_conf, other_ports, setting_of};
 use super::suggestions::suggested_setting;
 use super::value::{self, Values};
 use super::{Settings, check, text};
@@ -208,6 +208,14 @@ impl Reading {
                 let given = Given::from_toml(value.get_ref());
                 let place = wrong_member(key, value.get_ref()).map_or(place, |at| file.place(at));
                 self.problems.extend(self.values.put(key, &given, place));
+            } else if let (UNDECIDED, DeValue::Table(lines)) = (&*path, value.get_ref()) {
+                self.problems.extend(lines.values().map(|line| {
+                    let text = line.get_ref().as_str().unwrap_or_default();
+                    let text = text.replace(char::is_control, " ");
+                    let complaint = format!("{text}. Delete this line when you have decided");
+                    let subject = "a protection of Redis is lost".to_owned();
+                    Problem::new(file.place(line.span().start), subject, complaint)
+                }));
             } else if is_section(&path) {
                 if let DeValue::Table(inner) = value.get_ref() {
                     self.table(file, &path, inner);

@@ -1,6 +1,7 @@
 //! Wrong settings: every complaint names key, value and place, and the exit code is 2.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -167,6 +168,19 @@ fn a_redis_conf_is_converted_by_check_config_alone() {
     fs::write(&case.file, converted.log).unwrap();
     let checked = case.run(&["check-config", "w.toml"], &[]);
     assert!(checked.log.contains("clients 0.0.0.0:6979 and [::]:6979"), "{}", checked.log);
+}
+
+#[test]
+fn a_converted_redis_conf_is_private_and_does_not_start_without_its_protections() {
+    let case = Case::new("");
+    let source = case.directory.path().join("redis.conf");
+    fs::write(&source, "requirepass secret\nrename-command FLUSHALL \"\"\n").unwrap();
+    fs::set_permissions(&case.file, fs::Permissions::from_mode(0o644)).unwrap();
+    let mut convert = Command::new(warlockd());
+    convert.arg("check-config").arg(source).stdout(fs::File::create(&case.file).unwrap());
+    assert!(convert.output().unwrap().status.success());
+    assert_eq!(fs::metadata(&case.file).unwrap().permissions().mode() & 0o777, 0o600);
+    case.assert_refused(&case.run(&["--config", "w.toml"], &[]), &["lost", "rename-command"]);
 }
 
 #[test]

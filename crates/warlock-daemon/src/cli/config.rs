@@ -11,6 +11,7 @@ use warlock_settings::files::MachineFiles;
 use warlock_settings::redis::{Includes, advice, is_redis_conf, translate};
 use warlock_settings::start::Start;
 use warlock_settings::{ClusterStart, Layers, Problems, Settings, look_up};
+use warlock_terminal::secrets::keep_private;
 use warlock_wal::holds_membership;
 
 use super::stand_in::{self, Purpose};
@@ -99,6 +100,8 @@ pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
     // Lines of comment, so that the output is a settings file even together with them.
     let notes = translation.differences.iter().map(|it| format!("# warning: {it}\n"));
     let note = "# This is a file of Redis. Save the settings, and start warlockd --config FILE.\n";
+    keep_private(&io::stdout())
+        .map_err(|it| Failure::usage(&format!("cannot protect the output file: {it}")))?;
     print(translation.toml.as_bytes())?;
     if !io::stdout().is_terminal() {
         let _ = write!(io::stderr(), "{note}{}", escape_lines(&notes.collect::<String>()));

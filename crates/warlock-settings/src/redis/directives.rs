@@ -90,6 +90,13 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     ("tls-ca-cert-dir", "put the certificates into one file, and name it in tls.ca_file"),
     ("tls-key-file-pass", "remove the passphrase from the key, with `openssl pkey`"),
+    (
+        "tls-protocols tls-ciphers tls-ciphersuites tls-groups",
+        "a node takes TLS 1.2 and 1.3, with a fixed set of ciphers that have forward secrecy",
+    ),
+    ("tls-expected-peer-name", "name a CA that signs only the nodes in tls.peer_ca_file"),
+    ("unixsocketgroup", "the socket gets the group of the node. Run the node with that group"),
+    ("preload-file", "start the node, and load the file with `warlock-admin import`"),
 ];
 
 pub(super) const CLIENT_CERTIFICATES: &str = "a client certificate is a way to log in, and not a \
@@ -106,7 +113,9 @@ const IGNORED: &[(&str, &str)] = &[
     (
         "appendonly save dbfilename appendfilename appenddirname aof-timestamp-enabled \
          aof-load-corrupt-tail-max-size rdb-del-sync-files rdb-version-check shutdown-timeout \
-         shutdown-on-sigint shutdown-on-sigterm",
+         shutdown-on-sigint shutdown-on-sigterm aof-disable-auto-gc aof-integrity-check \
+         aof-offload-write-timeout aof-replication-offset bio-aof-offload-enabled backupdirname \
+         backup-sealed-ttl forkless-infrastructure-enabled forkless-policy",
         LOGS_WRITES,
     ),
     (
@@ -116,8 +125,7 @@ const IGNORED: &[(&str, &str)] = &[
     ),
     (
         "pidfile supervised proc-title-template oom-score-adj oom-score-adj-values \
-         server-cpulist bio-cpulist aof-rewrite-cpulist bgsave-cpulist socket-mark-id \
-         unixsocketgroup",
+         server-cpulist bio-cpulist aof-rewrite-cpulist bgsave-cpulist socket-mark-id",
         "the service manager looks after the process",
     ),
     (
@@ -135,7 +143,8 @@ const IGNORED: &[(&str, &str)] = &[
          slave-read-only replica-serve-stale-data slave-serve-stale-data replica-announced \
          replica-ignore-maxmemory slave-ignore-maxmemory replica-ignore-disk-write-errors \
          replica-full-sync-buffer-limit propagation-error-behavior repl-mptcp bind-source-addr \
-         dual-channel-replication-enabled",
+         dual-channel-replication-enabled repl-compression repl-compression-max-latency \
+         repl-rdb-channel repl-throttling-enabled",
         "nodes replicate by consensus: a majority has every write, and every node takes writes",
     ),
     (
@@ -155,7 +164,10 @@ const IGNORED: &[(&str, &str)] = &[
          cluster-blacklist-ttl cluster-manual-failover-timeout cluster-slot-stats-enabled \
          cluster-config-save-behavior cluster-compatibility-sample-ratio \
          cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len \
-         cluster-slot-migration-write-pause-timeout slot-migration-max-failover-repl-bytes",
+         cluster-slot-migration-write-pause-timeout slot-migration-max-failover-repl-bytes \
+         cluster-bus-port-protected-mode cluster-message-gossip-perc cluster-ping-interval \
+         cluster-replica-priority cluster-slot-migration-max-archived-tasks \
+         cluster-slot-migration-sync-buffer-drain-timeout",
         "every node has all keys, so there are no hash slots to manage",
     ),
     (
@@ -163,7 +175,8 @@ const IGNORED: &[(&str, &str)] = &[
         "client.output_bytes_max and client.request_bytes_max limit all connections alike",
     ),
     (
-        "tls-protocols tls-ciphers tls-ciphersuites tls-prefer-server-ciphers tls-dh-params-file \
+        "tls-prefer-server-ciphers tls-dh-params-file tls-groups-mode tls-alt-cert-file \
+         tls-alt-key-file tls-alt-key-file-pass \
          tls-session-caching tls-session-cache-size tls-session-cache-timeout \
          tls-client-cert-file tls-client-key-file tls-client-key-file-pass \
          tls-auto-reload-interval",
@@ -181,7 +194,16 @@ const IGNORED: &[(&str, &str)] = &[
          slowlog-entry-max-string-len stream-idmp-duration stream-idmp-maxsize array-slice-size \
          array-sparse-kmax array-sparse-kmin vset-force-single-threaded-execution rdma-bind \
          rdma-port rdma-rx-size rdma-completion-vector list-max-ziplist-entries \
-         list-max-ziplist-value lua-replicate-commands gopher-enabled",
+         list-max-ziplist-value lua-replicate-commands gopher-enabled active-defrag-cycle-us \
+         bitmap-default-roaring config-rewrite-source-aware debug-context enable-debug-assert \
+         enable-script-debug hash-max-template-entries hash-min-template-entries \
+         hash-rdb-load-max-template-entries hash-rdb-load-min-template-entries \
+         hash-rdb-load-template-disassembly-threshold hotkeys-sampling-percentage hotkeys-top-k \
+         hotkeys-window-seconds io-threads-always-active io-threads-client-types \
+         lazyexpire-nested-arbitrary-keys lookahead lua-enable-deprecated-api \
+         lua-enable-insecure-api maxclients-reserved maxmemory-eval-scripts maxmemory-scripts \
+         off-cpu-tracking prefetch-batch-max-size priority-preemptive-poll-interval-us \
+         priority-subnets stream-stats",
         TUNING,
     ),
 ];
@@ -224,6 +246,7 @@ pub(crate) fn meaning(name: &str, value: &str) -> Option<Meaning> {
         ("logfile", "" | "/dev/stdout" | "/dev/stderr")
         | ("replicaof" | "slaveof", "no one")
         | ("tls-auth-clients", "optional") => Meaning::Holds,
+        ("tls-protocols", _) if word.contains("tlsv1.2") => Meaning::Holds,
         ("acl-pubsub-default", "allchannels") => Meaning::Refused(
             "a user gets channels only by a rule. Add &* to each user that has no channel rule",
         ),

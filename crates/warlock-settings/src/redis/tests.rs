@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::conf::INCLUDES_MAX;
 use super::*;
+use crate::files::MachineFiles;
 use crate::{ClusterStart, Layers, LogLevel, Password, Settings};
 
 /// The lines of the file that Debian ships, with one of each group of knobs.
@@ -45,8 +46,10 @@ fn translated(text: &str) -> Result<Translation, String> {
     translate(Path::new("/etc/redis.conf"), text, Includes::Skip).map_err(|it| it.to_string())
 }
 
+/// The settings of an operator who accepts the loss of every protection.
 fn saved(text: &str) -> Settings {
-    with_flags(Some(&translated(text).unwrap().toml), &[]).unwrap()
+    let toml = translated(text).unwrap().toml;
+    with_flags(toml.split_inclusive("[undecided]").next(), &[]).unwrap()
 }
 
 fn addresses(settings: &Settings) -> String {
@@ -81,6 +84,60 @@ fn a_server_that_demands_client_certificates_does_not_become_open() {
     }
     let differences = translated("acl-pubsub-default allchannels").unwrap().differences;
     assert!(differences[0].contains("&*"), "{differences:?}");
+}
+
+#[test]
+fn no_node_starts_with_a_translation_that_has_lost_a_protection() {
+    const TLS: &str = "port 0\ntls-port 7\ntls-auth-clients no\n";
+    for (text, lost) in [
+        (
+            "rename-command FLUSHALL \"\"\nrename-command KEYS hunter2",
+            "rename-command rename-command",
+        ),
+        ("port 0\nunixsocket /run/r.sock\nunixsocketperm 700", "port"),
+        ("unixsocket /run/r.sock\nunixsocketgroup app", "unixsocketgroup"),
+        ("port 0\ntls-port 7\nrequirepass hunter2", "tls-port tls-auth-clients"),
+        ("port 0\ntls-port 7\ntls-auth-clients yes", "tls-port tls-auth-clients"),
+        (
+            &format!("{TLS}tls-protocols TLSv1.3\ntls-ciphers A"),
+            "tls-port tls-protocols tls-ciphers",
+        ),
+        (&format!("{TLS}tls-protocols \"TLSv1.2 TLSv1.3\""), "tls-port"),
+        ("tls-replication yes", "tls-replication"),
+        ("replicaof db.test 6379", "replicaof"),
+        ("min-replicas-to-write 1", "min-replicas-to-write"),
+        ("loadmodule ldap.so\nldap.servers hunter2", "loadmodule ldap.servers"),
+        ("aclfile users.acl\nuser default off", "user"),
+        ("port 0\nport 1\ntls-port 7\nreplicaof a 1\nreplicaof no one\nmin-slaves-to-write 0", ""),
+        ("daemonize yes\ndatabases 32\nunixsocketgroup app\nenable-script-debug no", ""),
+    ] {
+        let toml = translated(text).unwrap().toml;
+        let refusal = with_flags(Some(&toml), &[]).err().unwrap_or_default();
+        let lines = refusal.lines().filter_map(|it| it.split_once("lost: /etc/redis.conf:"));
+        let names = Vec::from_iter(lines.filter_map(|(_, rest)| rest.split(": ").nth(1)));
+        assert_eq!((&*names.join(" "), refusal.is_empty()), (lost, lost.is_empty()), "{refusal}");
+        assert!(!toml.contains("hunter2"), "{toml}");
+        saved(text);
+    }
+}
+
+#[test]
+fn data_of_redis_is_found_under_any_name() {
+    for (name, content, found) in [
+        ("cache.rdb", "", Some("cache.rdb")),
+        ("cache", "REDIS0011", Some("cache")),
+        ("log", "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n", Some("log")),
+        ("parts/log.1.incr.aof", "", Some("parts")),
+        ("parts/notes", "REDIS0011", None),
+        ("notes", "REDIS is gone", None),
+    ] {
+        let place = tempfile::tempdir().unwrap();
+        fs::create_dir(place.path().join("parts")).unwrap();
+        fs::write(place.path().join(name), content).unwrap();
+        let settings = with_flags(None, &[("dir", place.path().to_str().unwrap())]).unwrap();
+        let expected = found.map(|it| place.path().join(it));
+        assert_eq!(MachineFiles::read(&settings, None).redis_data, expected, "{name}");
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::path::Path;
 use super::conf::{self, Directive, Includes};
 use super::directives::{CLIENT_CERTIFICATES, Meaning, NO_SENTINEL, meaning, takes_several_words};
 use super::other_ports;
+use super::protections::{self, UNDECIDED, UNKNOWN};
 use crate::check;
 use crate::given::Given;
 use crate::keys::{Key, Kind, key_of, keys};
@@ -30,7 +31,8 @@ const ALL_RIGHTS: [&[&str]; 4] =
 /// What `check-config` makes of a redis.conf.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Translation {
-    /// A settings file. Its comments name everything that has no counterpart.
+    /// A settings file. Its comments name everything that has no counterpart. If that is a
+    /// protection, no node starts with the file as it is.
     pub toml: String,
     /// What the operator must see to, one line each.
     pub differences: Vec<String>,
@@ -70,8 +72,33 @@ pub fn translate(path: &Path, text: &str, includes: Includes) -> Result<Translat
     draft.complete();
     draft.client_certificates(&directives);
     let values = draft.checked()?;
-    let differences = draft.differences.clone();
-    Ok(Translation { toml: draft.written(path, &values), differences })
+    let lost = protections::lost(&directives);
+    let is_lost = |text: &String| lost.iter().any(|it| text.starts_with(&heading(it)));
+    draft.differences.retain(|it| !is_lost(it));
+    for names in draft.ignored.values_mut() {
+        names.retain(|name| lost.iter().all(|it| it.subject != *name));
+    }
+    draft.ignored.retain(|_, names| !names.is_empty());
+    let toml = draft.written(path, &values) + &undecided(&lost);
+    let differences = draft.differences.into_iter().chain(lost.iter().map(Problem::to_string));
+    Ok(Translation { toml, differences: differences.collect() })
+}
+
+/// The place and the subject with which the text of a problem starts.
+fn heading(problem: &Problem) -> String {
+    Problem { complaint: String::new(), ..problem.clone() }.to_string()
+}
+
+/// The section that keeps a node from starting without these protections.
+fn undecided(lost: &[Problem]) -> String {
+    const HEAD: &str = "PROTECTIONS THAT ARE LOST. The node does not start until you have deleted \
+                        each of these lines. Replace its protection, or accept the loss.";
+    let lines = (1..).zip(lost).map(|(number, it)| (number, quoted(&it.to_string())));
+    let lines = Vec::from_iter(lines.map(|(number, text)| format!("{number} = {text}\n")));
+    match lost {
+        [] => String::new(),
+        _ => format!("\n{}[{UNDECIDED}]\n{}", comment(HEAD), lines.concat()),
+    }
 }
 
 /// A value for a setting, where it comes from, and a comment for the reader.
@@ -127,7 +154,7 @@ impl Draft {
             Some(Meaning::Ignored(reason)) => reason,
             Some(Meaning::Refused(_)) if name == "user" => return,
             Some(Meaning::Refused(why)) => return self.differences.push(problem(why).to_string()),
-            None => return self.differences.push(problem("unknown to Warlock").to_string()),
+            None => return self.differences.push(problem(UNKNOWN).to_string()),
         };
         let names = self.ignored.entry(reason).or_default();
         if names.iter().all(|it| it != name) {
