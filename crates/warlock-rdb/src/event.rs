@@ -14,6 +14,8 @@ pub type Visitor<'a, E> = dyn FnMut(Event<'_>) -> Result<(), E> + 'a;
 pub enum Event<'a> {
     /// The key of the next value, and when it expires.
     Key { database: u64, key: &'a [u8], deadline_ms: Option<u64> },
+    /// Redis never evicts the key that was just reported.
+    NoEviction,
     /// The start of a value.
     Begin(ValueType),
     /// The whole value of a string.

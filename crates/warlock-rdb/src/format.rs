@@ -61,9 +61,11 @@ pub(crate) mod tag {
     pub(crate) const STREAM_2: u8 = 19;
     pub(crate) const SET_LISTPACK: u8 = 20;
     pub(crate) const STREAM_3: u8 = 21;
-    /// The last tag that Valkey has. It encodes these hashes differently from Redis.
+    /// The last tag that Valkey shares. It encodes these hashes differently from Redis.
     pub(crate) const HASH_WITH_DATES: u8 = 22;
     pub(crate) const HASH_LISTPACK_WITH_DATES: u8 = 23;
+    /// Valkey's use of the same number.
+    pub(crate) const PATH_HASH: u8 = 23;
     pub(crate) const HASH_EXPIRING: u8 = 24;
     pub(crate) const HASH_LISTPACK_EXPIRING: u8 = 25;
     pub(crate) const STREAM_4: u8 = 26;
@@ -73,6 +75,10 @@ pub(crate) mod tag {
     pub(crate) const TEMPLATE_LISTPACK_SHARED: u8 = 30;
     pub(crate) const TEMPLATE: u8 = 31;
     pub(crate) const TEMPLATE_SHARED: u8 = 32;
+    pub(crate) const BITMAP: u8 = 33;
+    pub(crate) const SET_LISTPACK_EXPIRING: u8 = 34;
+    pub(crate) const SET_EXPIRING: u8 = 35;
+    pub(crate) const RATE_LIMITER: u8 = 36;
 }
 
 /// The first byte of a record that is not a key.
@@ -80,6 +86,7 @@ pub(crate) mod opcode {
     /// Redis Enterprise: when the next key was last used, and its slot.
     pub(crate) const RAM_LRU: u8 = 107;
     pub(crate) const SLOT_NUMBER: u8 = 121;
+    pub(crate) const NO_EVICTION: u8 = 241;
     pub(crate) const HASH_TEMPLATE: u8 = 242;
     pub(crate) const KEY_META: u8 = 243;
     /// Valkey's use of the same number.

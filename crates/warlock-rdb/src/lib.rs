@@ -3,8 +3,8 @@
 //! A codec for the serialisation format of Redis: RDB files and the payloads of `DUMP`.
 //!
 //! The decoder passes one [`Event`] at a time to a [`Visitor`] and never holds a whole value, so a
-//! value with millions of elements needs no more memory than a small one. It allocates nothing on
-//! the strength of a declared length alone. It has two modes:
+//! value with millions of elements needs no more memory than a small one. Except for a bitmap, it
+//! allocates nothing on the strength of a declared length alone. It has two modes:
 //!
 //! | | strict | lenient |
 //! |---|---|---|

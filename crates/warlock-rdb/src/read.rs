@@ -1,5 +1,6 @@
 //! The decoder's entry points, and the records of a file.
 
+mod bitmap;
 mod input;
 mod lzf;
 mod packed;
@@ -30,6 +31,8 @@ pub enum Formats {
     Redis8,
     /// The same, with either form of [back-lengths](crate::BackLengths).
     AnyBackLength,
+    /// Also those of Redis 8.12, which have version 17, and those of Valkey 9.2, with version 81.
+    Redis812,
 }
 
 impl Formats {
@@ -37,11 +40,28 @@ impl Formats {
         match self {
             Self::Redis7 => version <= 12,
             Self::Redis8 | Self::AnyBackLength => version <= 14 || version == VALKEY_SINCE,
+            Self::Redis812 => matches!(version, 0..=17 | VALKEY_SINCE..=81),
         }
     }
 
     /// Refuses a value that begins with this byte, unless strict mode decodes it.
     const fn admit(self, first: u8, is_valkey: bool) -> Result<(), Error> {
+        match (self, first, is_valkey) {
+            (Self::Redis812, tag::TEMPLATE_LISTPACK | tag::TEMPLATE | tag::BITMAP, false) => {
+                return Ok(());
+            }
+            (Self::Redis812, tag::SET_LISTPACK_EXPIRING | tag::SET_EXPIRING, false) => {
+                return Err(Error::Unsupported("a set whose members expire"));
+            }
+            (Self::Redis812, tag::RATE_LIMITER, false) => {
+                return Err(Error::Unsupported("a rate limiter"));
+            }
+            (Self::Redis812, tag::PATH_HASH, true) => {
+                return Err(Error::Unsupported("a path hash"));
+            }
+            (_, tag::PATH_HASH, true) => return Err(Error::UnknownType(first)),
+            _ => {}
+        }
         let formats = if matches!(self, Self::Redis7) { self } else { Self::Redis8 };
         Err(match (formats, first) {
             (Self::Redis8, tag::MODULE) => Error::Unsupported("a value of a module"),
@@ -214,6 +234,7 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
 
     fn records(&mut self) -> Result<FileInfo, E> {
         let (mut info, mut database, mut deadline_ms) = (FileInfo::default(), 0, None);
+        let mut is_kept = false;
         loop {
             match self.input.byte()? {
                 opcode::END => return Ok(info),
@@ -244,6 +265,7 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
                     self.emit(Event::ModuleState(&name))?;
                 }
                 opcode::SLOT_IMPORT if self.is_valkey => return Err(Error::SlotImport.into()),
+                opcode::NO_EVICTION if !self.is_valkey => is_kept = true,
                 opcode::KEY_META => self.skip_key_meta()?,
                 opcode::HASH_TEMPLATE if !self.is_valkey => {
                     let (id, fields) = (self.input.number()?, self.input.strings()?);
@@ -253,6 +275,9 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
                     let value_type = self.value_type(tag).ok_or(Error::UnknownType(tag))?;
                     let key = &self.input.key()?;
                     self.emit(Event::Key { database, key, deadline_ms: deadline_ms.take() })?;
+                    if std::mem::take(&mut is_kept) {
+                        self.emit(Event::NoEviction)?;
+                    }
                     self.value(tag, value_type)?;
                     info.keys += 1;
                 }

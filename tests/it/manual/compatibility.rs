@@ -213,7 +213,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("replconf", "Only chooses what `SYNC` sends."),
     (
         "restore",
-        "Takes the payloads of Redis up to 8.8 and of Valkey 9. Arrays, module values, and \
+        "Takes the payloads of Redis up to 8.12 and of Valkey up to 9.2. A bitmap becomes a \
+         string. Arrays, path hashes, sets whose members expire, module values, and \
          streams that remember idempotent producers are rejected. Every 32 unpacked bytes count \
          as one element towards the work limit, which allows at most 256 MiB.",
     ),

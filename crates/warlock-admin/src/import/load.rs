@@ -81,6 +81,9 @@ impl<'a> Loader<'a> {
             Event::Producers => {
                 self.writer.skipped.note(Reason::Producers, "", self.database, &self.key);
             }
+            Event::NoEviction => {
+                self.writer.skipped.note(Reason::NoEviction, "", self.database, &self.key);
+            }
             Event::TooLong => self.skip(Reason::TooLong),
             Event::String(string) => self.string(string)?,
             _ => rewrite(&event, |piece| {

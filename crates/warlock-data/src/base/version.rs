@@ -257,6 +257,9 @@ features! {
     /// The lock commands list and force etcd locks, and find cycles of waiters. The audit trail has
     /// each etcd lock that is taken from another user.
     LockOverview since 7,
+    /// `RESTORE` takes the payloads of Redis 8.12 and Valkey 9.2. Before, it takes those of Redis
+    /// 8.8 and Valkey 9.1.
+    Redis812Dumps since 7,
 }
 
 #[cfg(test)]

@@ -84,6 +84,13 @@ impl<'a> Input<'a> {
         self.string()
     }
 
+    /// Charges a string of `length` bytes that the caller will build. `None` if it is skipped.
+    pub(super) fn admit_expansion(&mut self, length: u64) -> Result<Option<usize>, Error> {
+        self.mode.require(length <= STRING_LENGTH_MAX, "a string is too long")?;
+        let length = usize::try_from(length).ok().filter(|_| !self.skips(length));
+        length.map(|length| self.mode.charge(length).map(|()| length)).transpose()
+    }
+
     pub(super) fn skip(&mut self, length: u64) -> Result<(), Error> {
         self.consume(length, |_| {})
     }

@@ -114,7 +114,7 @@ impl<'a> Packed<'a> {
         let length = start - self.rest.len();
         let bytes = match self.mode {
             Mode::Strict(_, Formats::Redis7 | Formats::Redis8) => BackLengths::Padded.bytes(length),
-            Mode::Strict(_, Formats::AnyBackLength) | Mode::Lenient => {
+            Mode::Strict(_, Formats::AnyBackLength | Formats::Redis812) | Mode::Lenient => {
                 BackLengths::Short.bytes(length) + usize::from(self.rest.first() == Some(&0))
             }
         };

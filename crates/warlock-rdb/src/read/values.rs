@@ -1,7 +1,7 @@
 //! Decodes strings, lists, sets, sorted sets and hashes in all their encodings.
 
 use super::packed::{Packed, Packing};
-use super::{Reader, parse};
+use super::{Reader, bitmap, parse};
 use crate::format::tag;
 use crate::{Error, Event, Score, ValueType};
 
@@ -12,8 +12,9 @@ impl<E: From<Error>> Reader<'_, '_, E> {
     /// The type of a value with this tag; `None` if it can be neither decoded nor skipped.
     pub(super) const fn value_type(&self, tag: u8) -> Option<ValueType> {
         Some(match tag {
+            tag::PATH_HASH if self.is_valkey => ValueType::Unsupported,
             tag::HASH_LISTPACK_WITH_DATES.. if self.is_valkey => return None,
-            tag::STRING => ValueType::String,
+            tag::STRING | tag::BITMAP => ValueType::String,
             tag::LIST | tag::LIST_ZIPLIST | tag::LIST_QUICKLIST | tag::LIST_QUICKLIST_2 => {
                 ValueType::List
             }
@@ -28,7 +29,8 @@ impl<E: From<Error>> Reader<'_, '_, E> {
             tag::STREAM | tag::STREAM_2 | tag::STREAM_3 | tag::STREAM_4 | tag::STREAM_5 => {
                 ValueType::Stream
             }
-            tag::MODULE | tag::ARRAY => ValueType::Unsupported,
+            tag::MODULE | tag::ARRAY | tag::RATE_LIMITER => ValueType::Unsupported,
+            tag::SET_LISTPACK_EXPIRING | tag::SET_EXPIRING => ValueType::Unsupported,
             // Only its module can find the end of a value with tag 6, and tag 8 was never used.
             _ => return None,
         })
@@ -38,17 +40,14 @@ impl<E: From<Error>> Reader<'_, '_, E> {
     pub(super) fn value(&mut self, tag: u8, value_type: ValueType) -> Result<(), E> {
         self.emit(Event::Begin(value_type))?;
         match value_type {
+            ValueType::String if tag == tag::BITMAP => self.bitmap()?,
             ValueType::String => self.plain(|string| Event::String(string))?,
             ValueType::List => self.list(tag)?,
             ValueType::Set => self.set(tag)?,
             ValueType::SortedSet => self.sorted_set(tag)?,
             ValueType::Hash => self.hash(tag)?,
             ValueType::Stream => self.stream(tag)?,
-            ValueType::Unsupported if tag == tag::ARRAY => self.skip_array()?,
-            ValueType::Unsupported => {
-                self.input.skip_numbers(1)?;
-                self.skip_module_data()?;
-            }
+            ValueType::Unsupported => self.skip_value(tag)?,
         }
         if self.input.has_skipped() {
             self.emit(Event::TooLong)?;
@@ -90,6 +89,17 @@ impl<E: From<Error>> Reader<'_, '_, E> {
     /// Reads a packed string, and emits each element as `event`.
     fn packed(&mut self, packing: Packing, event: fn(&[u8]) -> Event<'_>) -> Result<(), E> {
         self.unpack(packing, |reader, packed| reader.emit(event(&packed.element()?)))
+    }
+
+    /// Reads a compressed bitmap of Redis, and emits the string that has the same bits.
+    fn bitmap(&mut self) -> Result<(), E> {
+        let (length, compressed) = (self.input.number()?, self.input.string()?);
+        let Some(length) = self.input.admit_expansion(length)? else { return Ok(()) };
+        if self.input.has_skipped() {
+            return Ok(());
+        }
+        let string = bitmap::expand(&compressed, length);
+        self.emit(Event::String(&string.ok_or(Error::Damaged("a bitmap is malformed"))?))
     }
 
     fn list(&mut self, tag: u8) -> Result<(), E> {
@@ -235,6 +245,36 @@ impl<E: From<Error>> Reader<'_, '_, E> {
             Ok(())
         })?;
         Ok(elements)
+    }
+
+    /// Skips a value of a type that Warlock lacks.
+    fn skip_value(&mut self, tag: u8) -> Result<(), Error> {
+        match tag {
+            tag::ARRAY => return self.skip_array(),
+            tag::RATE_LIMITER => self.input.skip_numbers(1)?,
+            // Both sets begin with their earliest deadline.
+            tag::SET_LISTPACK_EXPIRING => _ = (self.input.time_ms()?, self.input.string()?),
+            tag::SET_EXPIRING => {
+                self.input.time_ms()?;
+                for _ in 0..self.input.number()? {
+                    _ = (self.input.number()?, self.input.string()?);
+                }
+            }
+            // Each path has fields with values.
+            tag::PATH_HASH => {
+                for _ in 0..self.input.number()? {
+                    self.input.string()?;
+                    for _ in 0..self.input.number()? {
+                        _ = (self.input.string()?, self.input.string()?);
+                    }
+                }
+            }
+            _ => {
+                self.input.skip_numbers(1)?;
+                self.skip_module_data()?;
+            }
+        }
+        Ok(())
     }
 
     /// Skips an array of Redis 8: each element has an index, a type, and a string or a number.

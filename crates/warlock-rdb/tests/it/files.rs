@@ -112,3 +112,36 @@ fn a_string_past_the_limit_is_skipped_and_the_next_is_read() {
         assert!(events.contains(expected) && events.ends_with("0 l None; String; v; "), "{events}");
     }
 }
+
+#[test]
+fn the_records_of_redis_8_12_and_valkey_9_2_are_read_or_skipped() {
+    for (header, record, expected) in [
+        ("REDIS0017", &b"\xf1\0\x01k\x01v"[..], "no eviction; String; v; "),
+        ("REDIS0017", b"\x22\x01k12345678\x03...", "Unsupported; "),
+        ("REDIS0017", b"\x23\x01k12345678\x02\0\x01a\x05\x01b", "Unsupported; "),
+        ("REDIS0017", b"\x24\x01k\x40\x99", "Unsupported; "),
+        ("VALKEY081", b"\x17\x01k\x02\x01p\x01\x01f\x01v\x01q\0", "Unsupported; "),
+    ] {
+        let found = events(&file(header, &[record, b"\0\x01z\x01w"].concat()));
+        assert_eq!(found, Ok(format!("0 k None; {expected}0 z None; String; w; ")));
+    }
+}
+
+#[test]
+fn a_bitmap_becomes_the_string_with_its_bits() {
+    let read = |length: u64, bucket: &[u8]| {
+        let bitmap = [&1_u64.to_le_bytes()[..], &[0; 4], bucket].concat();
+        let [length, size] = [length, bitmap.len() as u64].map(u64::to_be_bytes);
+        let record = [&b"\x21\x01k\x81"[..], &length, b"\x81", &size, &bitmap].concat();
+        events(&file("REDIS0017", &record)).map(|it| it.replace("0 k None; String; ", ""))
+    };
+    let list = b"\x3a\x30\0\0\x01\0\0\0\0\0\x01\0\x10\0\0\0\x01\0\x0f\0";
+    assert_eq!(read(3, list).unwrap(), r"@\x01\x00; ");
+    assert!(read(1, list).unwrap_err().contains("malformed"));
+    assert_eq!(read(STRING_LENGTH_MAX + 1, list).unwrap(), "TooLong; ");
+    let runs = b"\x3b\x30\0\0\x01\0\0\x0d\0\x01\0\x06\0\x0d\0";
+    assert_eq!(read(3, runs).unwrap(), r"\x03\xff\xf0; ");
+    let plain = [&b"\x3a\x30\0\0\x01\0\0\0\0\0\xff\x5f\x10\0\0\0"[..], &[0x86; 8192]].concat();
+    assert_eq!(read(8192, &plain).unwrap(), "a".repeat(20) + "; ");
+    (0..list.len()).for_each(|cut| assert!(read(3, &list[..cut]).is_err()));
+}

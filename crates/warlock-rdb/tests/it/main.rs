@@ -24,6 +24,7 @@ fn show(event: &Event<'_>) -> String {
         }
         Event::Begin(value_type) => format!("{value_type:?}"),
         Event::String(it) | Event::ListElement(it) | Event::SetMember(it) => text(it),
+        Event::NoEviction => "no eviction".to_owned(),
         Event::Producers => "producers".to_owned(),
         Event::Library(it) | Event::ModuleState(it) => text(it),
         Event::ScoredMember { member, score: Score::Text(score) } => {

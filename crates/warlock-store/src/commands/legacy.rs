@@ -214,7 +214,9 @@ impl Legacy for Version {
     }
 
     fn dump_formats(self) -> Formats {
-        if self.has(Feature::AnyBackLength) {
+        if self.has(Feature::Redis812Dumps) {
+            Formats::Redis812
+        } else if self.has(Feature::AnyBackLength) {
             Formats::AnyBackLength
         } else if self.has(Feature::Redis8Dumps) {
             Formats::Redis8

@@ -177,6 +177,43 @@ fn payloads_of_newer_servers_are_taken_from_feature_version_2() {
 }
 
 #[test]
+fn payloads_of_redis_8_12_and_valkey_9_2_are_taken_from_feature_version_7() {
+    let payloads: [(&[u8], &str, &str); 4] = [
+        (
+            b"\x00\x01\x76\x11\x00\x06\xb2\xd9\x26\xf5\x33\xc8\x72",
+            "GET k",
+            "$1\r\nv",
+        ),
+        (
+            b"\x00\x01\x77\x51\x00\x89\xc5\xfa\x9e\x53\xa4\x16\x47",
+            "GET k",
+            "$1\r\nw",
+        ),
+        (
+            b"\x21\x01\x1e\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x3a\x30\x00\x00\x01\
+              \x00\x00\x00\x00\x00\x00\x00\x10\x00\x00\x00\x01\x00\x11\x00\xf2\x34\x0a\xd1\x01\
+              \xa9\xa8\x3e",
+            "GET k",
+            "$1\r\n@",
+        ),
+        (
+            b"\x1f\x01\x01\x01\x66\x01\x76\x11\x00\x19\xae\xf9\x70\xbc\x7d\x69\xe3",
+            "HGET k f",
+            "$1\r\nv",
+        ),
+    ];
+    let [mut old, mut new] = [small(), small()].map(Replica::new);
+    old.applier.request_feature_version(6);
+    for (payload, line, expected) in payloads {
+        assert!(restore_whole(&mut old, payload).starts_with("-ERR DUMP payload version"));
+        assert_eq!(restore_whole(&mut new, payload), "+OK\r\n");
+        assert!(apply(&mut new, line).starts_with(expected), "{line}");
+    }
+    let set = b"\x23\x01\x11\x00\xd8\xcc\xfa\x39\x8c\xb8\xdc\x78";
+    assert!(restore_whole(&mut new, set).contains("cannot hold a set whose members expire"));
+}
+
+#[test]
 fn what_cannot_be_held_is_refused_by_name() {
     let mut replica = Replica::new(small());
     let array = b"\x1c\x01\x00\x00\x03\x01v\x0e\x00\x1e\xde\xc6\xee3\xb2L\x82";

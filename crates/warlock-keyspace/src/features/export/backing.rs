@@ -176,7 +176,7 @@ impl Draft {
                 output.exported.module_states += u64::from(!output.options.is_functions_only);
             }
             // The node has the libraries, and passes on no command that makes producers.
-            Event::Library(_) | Event::Producers => {}
+            Event::Library(_) | Event::Producers | Event::NoEviction => {}
         }
         Ok(())
     }
