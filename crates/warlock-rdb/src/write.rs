@@ -4,13 +4,13 @@
 //! and libraries, and since 7.4 for hashes with expiring fields. A `length` is the number of items
 //! that the iterator beside it yields.
 
+mod back_lengths;
 mod dialect;
 mod file;
-mod shortening;
 
+pub use self::back_lengths::stream_for;
 pub use self::dialect::Dialect;
 pub use self::file::{Encoder, File, Layout, StreamNode};
-pub use self::shortening::with_short_back_lengths;
 use crate::format::{
     BackLengths, CHECKSUM, LENGTH_32, LENGTH_64, LISTPACK_HEADER, PACKED_END, opcode, tag,
 };

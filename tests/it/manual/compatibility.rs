@@ -138,7 +138,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     (
         "dump",
         "Redis 5 or later and Valkey can restore the payload; a hash with field TTLs needs Redis \
-         7.4 or later, and Valkey rejects it. The bytes may differ from those of Redis, and omit \
+         7.4 or later, and Valkey rejects it. A stream with a value of 16,378 or 2,097,146 bytes \
+         needs Redis 8.8 or later; `MIGRATE` adapts it to any server. The bytes may differ from \
+         those of Redis, and omit \
          when a stream consumer was last active. With the `redis` backend the payload is that of \
          the backing server, which older servers and the other product may reject.",
     ),

@@ -260,6 +260,9 @@ features! {
     /// `RESTORE` takes the payloads of Redis 8.12 and Valkey 9.2. Before, it takes those of Redis
     /// 8.8 and Valkey 9.1.
     Redis812Dumps since 7,
+    /// `DUMP` writes a stream whose encoding depends on the server as Redis 8.8 does, so that other
+    /// servers refuse it, and `RESTORE` passes none to a backing Redis. Before, some servers abort.
+    SafeStreamDumps since 7,
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ pub enum Dialect {
     Redis8,
     /// Version 80 of Valkey 9, which encodes those deadlines differently.
     Valkey9,
-    /// As `Redis8`, with short back-lengths.
+    /// As `Redis8`, with short back-lengths, under version 14. Redis 8.8.5, 8.10.4 and later pad
+    /// them again, and take short ones only under the versions 14 and 15.
     Redis88,
     /// As `Valkey9`, with short back-lengths.
     Valkey91,
@@ -86,7 +87,8 @@ impl Dialect {
         match self {
             Self::Redis70 => 10,
             Self::Redis72 => 11,
-            Self::Redis8 | Self::Redis88 => 12,
+            Self::Redis8 => 12,
+            Self::Redis88 => 14,
             Self::Valkey9 | Self::Valkey91 => 80,
         }
     }
@@ -95,7 +97,8 @@ impl Dialect {
         match self {
             Self::Redis70 => b"REDIS0010",
             Self::Redis72 => b"REDIS0011",
-            Self::Redis8 | Self::Redis88 => b"REDIS0012",
+            Self::Redis8 => b"REDIS0012",
+            Self::Redis88 => b"REDIS0014",
             Self::Valkey9 | Self::Valkey91 => b"VALKEY080",
         }
     }

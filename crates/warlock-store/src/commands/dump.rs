@@ -7,6 +7,7 @@ use warlock_data::value::dump::{decode, encode};
 use warlock_data::value::item::Item;
 use warlock_data::value::{Encoding, Value};
 use warlock_keyspace::keyspace::scope::uses::UseRecord;
+use warlock_rdb::write::{Dialect, stream_for};
 use warlock_rdb::{Budget, Error};
 
 use super::legacy::Legacy as _;
@@ -40,10 +41,22 @@ fn dump(step: &mut Step<'_, '_, '_>) -> Outcome {
     let bytes = item.as_ref().map_or(0, |item| item.value().bytes());
     step.scope.work((bytes / WRITTEN_BYTES) as u64)?;
     match item {
-        Some(item) => step.reply.bulk(&encode(&item, hasher, step.scope.moment.log)),
+        Some(item) => {
+            let payload = encode(&item, hasher, step.scope.moment.log);
+            let payload = guarded(step, &payload).unwrap_or(payload);
+            step.reply.bulk(&payload);
+        }
         None => step.reply.null(),
     }
     Ok(())
+}
+
+/// For a payload on which some servers would abort: the form that each server reads or refuses.
+fn guarded(step: &Step<'_, '_, '_>, payload: &[u8]) -> Option<Vec<u8>> {
+    step.scope
+        .shared
+        .has(Feature::SafeStreamDumps)
+        .then(|| stream_for(payload, Dialect::Redis88))?
 }
 
 fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -103,7 +116,12 @@ pub(super) fn rewritten(step: &mut Step<'_, '_, '_>) -> Outcome<Option<Vec<u8>>>
     let (encoding, value) = unpack(step)?;
     let item = Item::new(b"", encoding, value, None);
     let (hasher, clock) = (step.scope.hasher, step.scope.moment.log);
-    Ok((!item.has_field_deadlines()).then(|| encode(&item, hasher, clock)))
+    let payload = (!item.has_field_deadlines()).then(|| encode(&item, hasher, clock));
+    // The backing servers of the members may differ, and no form suits all.
+    if payload.as_ref().is_some_and(|it| guarded(step, it).is_some()) {
+        return refuse("ERR a backing Redis may abort on a value of this stream; add it with XADD");
+    }
+    Ok(payload)
 }
 
 /// Decodes the payload of `RESTORE`, and counts that as work.

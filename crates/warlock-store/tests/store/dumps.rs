@@ -179,16 +179,8 @@ fn payloads_of_newer_servers_are_taken_from_feature_version_2() {
 #[test]
 fn payloads_of_redis_8_12_and_valkey_9_2_are_taken_from_feature_version_7() {
     let payloads: [(&[u8], &str, &str); 4] = [
-        (
-            b"\x00\x01\x76\x11\x00\x06\xb2\xd9\x26\xf5\x33\xc8\x72",
-            "GET k",
-            "$1\r\nv",
-        ),
-        (
-            b"\x00\x01\x77\x51\x00\x89\xc5\xfa\x9e\x53\xa4\x16\x47",
-            "GET k",
-            "$1\r\nw",
-        ),
+        (b"\x00\x01\x76\x11\x00\x06\xb2\xd9\x26\xf5\x33\xc8\x72", "GET k", "$1\r\nv"),
+        (b"\x00\x01\x77\x51\x00\x89\xc5\xfa\x9e\x53\xa4\x16\x47", "GET k", "$1\r\nw"),
         (
             b"\x21\x01\x1e\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x3a\x30\x00\x00\x01\
               \x00\x00\x00\x00\x00\x00\x00\x10\x00\x00\x00\x01\x00\x11\x00\xf2\x34\x0a\xd1\x01\
@@ -226,4 +218,15 @@ fn what_cannot_be_held_is_refused_by_name() {
           \x0e\x00D\x181W\x7fP\xe3\x9e";
     assert!(restore_whole(&mut replica, stream).contains("idempotent producers"));
     assert_eq!(apply(&mut replica, "EXISTS k"), ":0\r\n");
+}
+
+#[test]
+fn a_stream_that_depends_on_the_server_has_version_14_from_feature_version_7() {
+    for (feature_version, length, expected) in [(6, 16_378, 10), (7, 16_378, 14), (7, 16_379, 10)] {
+        let mut replica = Replica::new(small());
+        replica.applier.request_feature_version(feature_version);
+        apply(&mut replica, &format!("XADD k 1 f {}", "v".repeat(length)));
+        let reply = replica.apply(&[b"DUMP", b"k"]);
+        assert_eq!(reply[reply.len() - 12], expected, "{length} under {feature_version}");
+    }
 }

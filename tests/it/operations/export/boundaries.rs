@@ -3,6 +3,8 @@
 //! A server loads a wrong encoding without an error, so each value is also read there.
 //! `WARLOCK_SEED` sets the seed.
 
+use std::fs;
+
 use warlock_resp::Value;
 use warlock_store::conformance::Draw;
 use warlock_support::needs;
@@ -120,4 +122,37 @@ fn values_at_each_boundary_of_the_encodings_come_back_from_each_server() {
     }
     let summary = refused(node, &["export", &file, "--overwrite"]);
     assert!(summary.contains("ABORT") && summary.contains("\"stream:7\""), "{summary}");
+}
+
+#[test]
+fn each_server_reads_or_refuses_a_stream_whose_encoding_depends_on_it() {
+    needs!("redis-server");
+    let cluster = Cluster::builder().nodes(1).start();
+    let (node, file) = (cluster.node(1), path(&cluster, "fetched.rdb"));
+    let mut client = node.connect();
+    client.ok(&["XADD", "s", "1-1", "f", &"v".repeat(16_378), "g", "w"]);
+    let entries = |client: &mut Client| client.text(&["XRANGE", "s", "-", "+"]);
+    let expected = entries(&mut client);
+    let Ok(Value::Bulk(payload)) = client.call(&["DUMP", "s"]) else { panic!("no payload") };
+    let restore = |client: &mut Client| {
+        client.queue_bytes(&[b"RESTORE", b"s", b"0", &payload, b"REPLACE"]);
+        client.flush().unwrap();
+        warlock_tests::text(&client.receive().unwrap())
+    };
+    assert!(restore(&mut client) == "OK" && entries(&mut client) == expected);
+    assert!(Server::all()[0].cli(node, &["--rdb", &file]).status.success());
+    assert!(fs::read(&file).unwrap().starts_with(b"REDIS0014"));
+    for (number, server) in (1..).zip(Server::all()) {
+        let mut redis = Redis::of_program(&server.program, &cluster, number, &[]);
+        let reply = restore(&mut redis.client);
+        if server.dialect != "redis-8.8" {
+            assert!(reply.contains("version"), "{}: {reply}", server.dialect);
+            continue;
+        }
+        assert!(entries(&mut redis.client) == expected, "{reply}");
+        load(&mut redis, &file);
+        assert!(entries(&mut redis.client) == expected);
+    }
+    drop(cluster);
+    assert!(restore(&mut super::cluster("redis").node(1).connect()).contains("XADD"));
 }

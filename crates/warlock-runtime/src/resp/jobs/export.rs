@@ -52,9 +52,12 @@ fn send(
         |options, out: &mut dyn Write| Export::write(source, options, &mut scratch, out);
     // Converting twice takes no space, unlike a copy of the file.
     let (mut options, mut length) = (job.options, Length(0));
-    // Only data that needs the newer format gets it, because fewer servers load it.
-    if convert(options, &mut length)?.exported.field_deadlines > 0 {
-        (options.dialect, length) = (Dialect::Redis8, Length(0));
+    // Only data that needs a newer format gets it, because fewer servers load it. The others refuse
+    // the file by its version, instead of aborting on a stream.
+    let exported = convert(options, &mut length)?.exported;
+    if exported.depends_on_format() {
+        let dialect = if exported.padded_streams > 0 { Dialect::Redis88 } else { Dialect::Redis8 };
+        (options.dialect, length) = (dialect, Length(0));
         convert(options, &mut length)?;
     }
     let (head, mark) = if job.takes_mark {

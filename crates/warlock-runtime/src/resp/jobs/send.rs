@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use rustix::net::sockopt::set_socket_linger;
 use warlock_node::api::jobs::{Report, SendJob};
-use warlock_rdb::BackLengths;
-use warlock_rdb::write::{Dialect, with_short_back_lengths};
+use warlock_rdb::write::{Dialect, stream_for};
 use warlock_resp::{Frames, encode_request};
 
 use super::Line;
@@ -58,12 +57,13 @@ impl Target<'_> {
         if self.refusal.is_some() {
             return Ok(());
         }
-        match shortened(&keys.0) {
-            Some(short) if back_lengths(&mut stream).ok_or(NO_VERSION)? == BackLengths::Short => {
-                self.round(&mut stream, &(short, keys.1))
-            }
-            _ => self.round(&mut stream, keys),
+        // Any dialect tells whether a payload depends on the target.
+        if adapted(&keys.0, Dialect::default()).is_some()
+            && let Some(commands) = adapted(&keys.0, dialect(&mut stream).ok_or(NO_VERSION)?)
+        {
+            return self.round(&mut stream, &(commands, keys.1));
         }
+        self.round(&mut stream, keys)
     }
 
     fn round(
@@ -104,19 +104,19 @@ impl Target<'_> {
     }
 }
 
-/// The commands for a target with short back-lengths, if they differ.
-fn shortened(commands: &[u8]) -> Option<Vec<u8>> {
+/// The commands for a target of this dialect, unless all targets take the same.
+fn adapted(commands: &[u8], dialect: Dialect) -> Option<Vec<u8>> {
     let words = |command| {
         Frames::split(Frames::body(command))
             .map(|word| Frames::body(word).strip_suffix(b"\r\n").unwrap_or_default())
     };
-    let payload = |command| with_short_back_lengths(words(command).nth(PAYLOAD_AT)?);
+    let payload = |command| stream_for(words(command).nth(PAYLOAD_AT)?, dialect);
     Frames::split(commands).find_map(payload)?;
     let mut all = Vec::new();
     for command in Frames::split(commands) {
-        let (short, mut words) = (payload(command), Vec::from_iter(words(command)));
-        if let Some(short) = &short {
-            words[PAYLOAD_AT] = short;
+        let (other, mut words) = (payload(command), Vec::from_iter(words(command)));
+        if let Some(other) = &other {
+            words[PAYLOAD_AT] = other;
         }
         encode_request(words.into_iter(), &mut all);
     }
@@ -124,13 +124,13 @@ fn shortened(commands: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Asks the target for its version.
-fn back_lengths(stream: &mut BufReader<TcpStream>) -> Option<BackLengths> {
+fn dialect(stream: &mut BufReader<TcpStream>) -> Option<Dialect> {
     stream.get_mut().write_all(b"*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n").ok()?;
     let (mut head, mut info) = (String::new(), Vec::new());
     stream.by_ref().take(TARGET_LINE_MAX).read_line(&mut head).ok()?;
     let length = head.strip_prefix('$')?.trim().parse().ok().filter(|it| *it <= INFO_LENGTH_MAX)?;
     stream.by_ref().take(2u64.saturating_add(length)).read_to_end(&mut info).ok()?;
-    Dialect::of_server(&String::from_utf8_lossy(&info)).map(Dialect::back_lengths)
+    Dialect::of_server(&String::from_utf8_lossy(&info))
 }
 
 fn connect(job: &SendJob) -> Result<TcpStream, &'static str> {

@@ -1,29 +1,29 @@
-//! Rewrites a payload of [`stream`](super::stream) for a server with short back-lengths.
+//! Rewrites a payload of [`stream`](super::stream) with the back-lengths of a server.
 
-use super::{Listpack, Payload};
+use super::{Dialect, Listpack, Payload, REDIS_7_0};
 use crate::format::{BackLengths, LENGTH_32, LISTPACK_HEADER, PACKED_END, tag};
 
-/// The payload for Redis 8.8 and Valkey 9.1, if that differs. `None` for any payload that
-/// [`stream`](super::stream) has not written.
+/// The payload for the servers of this dialect. `None` if all servers read the same one, and for
+/// any payload that neither this function nor [`stream`](super::stream) has written.
 #[must_use]
-pub fn with_short_back_lengths(payload: &[u8]) -> Option<Vec<u8>> {
-    let (rest, [low, high, ..]) = payload.split_last_chunk::<10>()?;
+pub fn stream_for(payload: &[u8], dialect: Dialect) -> Option<Vec<u8>> {
+    let (rest, _footer) = payload.split_last_chunk::<10>()?;
     let mut rest = rest.strip_prefix(&[tag::STREAM_2])?;
     let (mut out, mut differs, nodes) = (Payload(vec![tag::STREAM_2]), false, number(&mut rest)?);
     out.number(nodes as u64);
     for _ in 0..nodes {
         out.string(string(&mut rest)?);
-        let pack = shortened(string(&mut rest)?)?;
+        let pack = repacked(string(&mut rest)?, dialect.back_lengths())?;
         differs |= pack.depends_on_server;
         out.string(&pack.finish());
     }
     out.0.extend_from_slice(rest);
-    differs.then(|| out.finish(u16::from_le_bytes([*low, *high])))
+    let version = if dialect == Dialect::Redis88 { dialect.version() } else { REDIS_7_0 };
+    differs.then(|| out.finish(version))
 }
 
-fn shortened(listpack: &[u8]) -> Option<Listpack> {
-    let (mut rest, mut pack) =
-        (listpack.get(LISTPACK_HEADER..)?, Listpack::new(BackLengths::Short));
+fn repacked(listpack: &[u8], back_lengths: BackLengths) -> Option<Listpack> {
+    let (mut rest, mut pack) = (listpack.get(LISTPACK_HEADER..)?, Listpack::new(back_lengths));
     loop {
         let length = match *rest {
             [PACKED_END] => return Some(pack),
@@ -34,7 +34,7 @@ fn shortened(listpack: &[u8]) -> Option<Listpack> {
             _ => return None,
         };
         pack.push(rest.split_off(..length)?, &[]);
-        rest.split_off(..BackLengths::Padded.bytes(length))?;
+        rest.split_off(..BackLengths::Short.bytes(length) + usize::from(rest.first() == Some(&0)))?;
     }
 }
 
