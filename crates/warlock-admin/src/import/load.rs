@@ -81,6 +81,9 @@ impl<'a> Loader<'a> {
             Event::Producers => {
                 self.writer.skipped.note(Reason::Producers, "", self.database, &self.key);
             }
+            Event::NoEviction => {
+                self.writer.skipped.note(Reason::NoEviction, "", self.database, &self.key);
+            }
             Event::TooLong => self.skip(Reason::TooLong),
             Event::String(string) => self.string(string)?,
             _ => rewrite(&event, |piece| {
@@ -127,6 +130,7 @@ impl<'a> Loader<'a> {
             return;
         }
         self.keys += 1;
+        self.writer.leftovers.remove(self.database, &self.key);
         if let Some(deadline) = self.deadline.take() {
             self.command(&["PEXPIREAT"], &[deadline.as_bytes()]);
         } else if self.open != Some("MSET") {
