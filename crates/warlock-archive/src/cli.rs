@@ -32,7 +32,7 @@ Exit status:
   1   The command was refused, or the archive lacks what it needs.
   2   The command line is invalid.
   3   The store or the cluster cannot be reached.
-  9   get: The backup is written, but not the key of the CA.
+  9   get, verify: The state is whole, but the archive lacks the key of the CA.
   13  The cluster refused the login.";
 
 /// Copy the log of a Warlock cluster to object storage, and get a backup of any moment back.

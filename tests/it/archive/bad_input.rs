@@ -76,6 +76,13 @@ fn a_wrong_key_time_or_file_is_refused() {
         assert!(!fs::exists(&file).unwrap() && !fs::exists(format!("{file}.partial")).unwrap());
     }
     expect(&archive, &["get", &archive.url, "--key", &key, &precious], 1, "already exists");
+    expect(
+        &archive,
+        &["get", &archive.url, "--key", &key, "--overwrite", &key],
+        1,
+        "never replaced",
+    );
+    expect(&archive, &["get", &file, &archive.url, "--key", &key], 2, "is no URL");
     expect(&archive, &["keygen", &precious], 1, "exists");
     assert_eq!(fs::read(&precious).unwrap(), b"data");
     expect(&archive, &["run", &archive.url], 2, "--encrypt-to");

@@ -37,6 +37,7 @@ fn v4_a_successor_and_a_copy_have_folders_of_their_own() {
     write_dated(cluster.node(1), "key", "second");
     let second = archive.await_level(cluster.node(1));
     assert_eq!(state_of(archive.get(&[])), second);
+    assert_eq!(state_of(archive.get(&["--at", &early])), first);
 
     let copy_id = restore(cluster.node_mut(2), &archive.path("backup"), &["--copy"]);
     let _of_copy = archive.start(cluster.node(2).client, &["--keep", "1s"]);

@@ -83,7 +83,7 @@ fn v5_applications_connect_unchanged_after_a_rotation_and_a_restore() {
         });
     };
     let key_file = archive.path("ca.key");
-    let blind = archive.start(address, &["--credentials", &secured.credentials]);
+    let _blind = archive.start(address, &["--credentials", &secured.credentials]);
     await_status(&secured, "status says that the key is missing", &|it| {
         it["lag_ms"].is_u64() && it["problem"].to_string().contains("key of the CA")
     });
@@ -92,8 +92,9 @@ fn v5_applications_connect_unchanged_after_a_rotation_and_a_restore() {
         archive.output(&["get", &archive.url, "--key", &key, "--ca-key-out", &key_file, &backup]);
     assert_eq!(keyless.status.code(), Some(9), "{keyless:?}");
     assert!(fs::exists(backup).unwrap() && !fs::exists(&key_file).unwrap());
-    blind.kill();
+    assert_eq!(archive.output(&["verify", &archive.url, "--key", &key]).status.code(), Some(9));
 
+    // The first archiver is senior, and gives way all the same.
     let flags = ["--credentials", &secured.credentials, "--data-dir", data.to_str().unwrap()];
     let _archiver = archive.start(address, &flags);
     await_status(&secured, "the key is archived", &|it| it["problem"].is_null());

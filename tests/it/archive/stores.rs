@@ -131,3 +131,36 @@ fn a_plain_folder_is_private() {
         assert_eq!(entry.metadata().unwrap().permissions().mode() & 0o77, 0, "{entry:?}");
     }
 }
+
+#[test]
+fn a_volume_that_is_absent_for_a_while_leaves_no_hole() {
+    let (cluster, archive) = (single_node(&[]), Archive::in_folder());
+    let (node, [store, away]) = (cluster.node(1), ["store", "away"].map(|it| archive.path(it)));
+    let first = archive.start(node.client, &[]);
+    archive.await_level(node);
+    let unmount = || fs::rename(&store, &away).and_then(|()| fs::create_dir(&store)).unwrap();
+    let mount = |hidden: &str| {
+        eventually("the volume is back", || {
+            let _absent = fs::remove_dir_all(archive.path(hidden));
+            let _absent = fs::rename(&store, archive.path(hidden));
+            fs::rename(&away, &store).map_err(|error| error.to_string())
+        });
+    };
+    unmount();
+    let during = write_dated(node, "key", "during");
+    await_status(node, "it is noticed", |it| it["problem"].to_string().contains("mounted"));
+    mount("empty");
+    archive.await_level(node);
+    archive.get(&["--at", &during]).unwrap();
+
+    // This archiver starts a new archive below the mount point, and then finds the real one.
+    first.kill();
+    unmount();
+    let _second = archive.start(node.client, &[]);
+    let during = write_dated(node, "key", "during the start");
+    archive.await_level(node);
+    mount("hidden");
+    write_dated(node, "key", "afterwards");
+    assert_eq!(archive.await_level(node), state_of(archive.get(&[])));
+    archive.get(&["--at", &during]).unwrap();
+}

@@ -1,6 +1,7 @@
 //! Runs the tools that move data on every kind of state, with interruptions and other writers.
 //!
-//! A tool must either leave every key as it was, or name the difference and exit with 9.
+//! A tool must either leave every key as it was, or name the difference and exit with 9. An
+//! import that is disturbed must leave the cluster equal to its source, or not exit with 0.
 //!
 //! `WARLOCK_SEED` sets the first seed, and `WARLOCK_TOOLS_RUNS` how many seeds are run. The seed
 //! also chooses the back end.
@@ -9,12 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
+use rustix::process::Signal;
 use serde_json::Value as Json;
 use warlock_resp::Value;
 use warlock_store::limits::DATABASES;
 use warlock_support::needs;
 use warlock_support::seeds::{number, seeds};
-use warlock_tests::{Process, admin, eventually, text};
+use warlock_tests::{Process, Redis, admin, eventually, text};
 
 use super::Lifecycle;
 use super::bystanders::{BUSY_DB, while_writing};
@@ -41,6 +43,7 @@ fn each_tool_does_all_or_names_what_is_missing() {
         run.draw_state();
         run.undo();
         run.export_and_import();
+        run.disturbed_imports();
     }
 }
 
@@ -158,6 +161,48 @@ impl Tools {
         assert_eq!(code, if has_leftovers { 10 } else { whole }, "{import}");
         // The file has the feeds as streams, which the import cannot write.
         assert!(differing.len() + feeds.len() <= lost + session_keys, "{differing:#?} {import}");
+    }
+
+    /// An import is killed, loses its source or meets a flush, and is then run again.
+    fn disturbed_imports(&mut self) {
+        let mut redis = Redis::start(&self.life.deployment.cluster, &[]);
+        let (mut node, line) = (self.connect(SPARE_DB), format!("import {} --replace", redis.url));
+        let mut accidents = ["kill", "lost source", "FLUSHDB", "SWAPDB"];
+        accidents.rotate_left(self.life.draw.below(4));
+        for accident in &accidents[..3] {
+            node.call("FLUSHALL");
+            redis.run(&format!("SELECT {SPARE_DB}; FLUSHDB; DEBUG POPULATE 20 job"));
+            fs::write(self.life.deployment.cluster.directory().join("tool.log"), "").unwrap();
+            let mut first = self.start(&format!("{line} --follow"));
+            eventually("the import is level", || {
+                let (log, keys) = (first.log_text(), text(&node.call("DBSIZE")));
+                (keys == "20" && log.contains("\"level\"")).then_some(()).ok_or(log)
+            });
+            match *accident {
+                "kill" => first.signal(Signal::KILL),
+                "lost source" => redis.run("CLIENT KILL TYPE replica"),
+                name => {
+                    let swap = format!("SWAPDB {SPARE_DB} {}", SPARE_DB - 1);
+                    let reply = text(&node.call(if name == "SWAPDB" { &swap } else { name }));
+                    assert_eq!(reply, "OK");
+                    first.signal(Signal::INT);
+                }
+            }
+            eventually("the import is gone", || {
+                let clients = text(&node.call("CLIENT LIST"));
+                let is_gone = !first.is_running() && !clients.contains("warlock-admin:import");
+                is_gone.then_some(()).ok_or(clients)
+            });
+            assert_ne!(first.finish().code, Some(0), "{accident}");
+            (0..self.life.draw.below(3)).for_each(|job| redis.run(&format!("DEL job:{job}")));
+            for _ in 0..2 {
+                let (code, summary) = self.run(&line);
+                let keys = [SPARE_DB, SPARE_DB - 1].map(|db| self.connect(db).call("DBSIZE"));
+                let expected = [redis.client.text(&["DBSIZE"]), "0".to_owned()];
+                let is_equal = keys.map(|it| text(&it)) == expected;
+                assert!(code == 10 || (code == 0 && is_equal), "{accident}: {code} {summary}");
+            }
+        }
     }
 
     /// In half of the runs, starts a tool and kills it as soon as `sign` changes.

@@ -68,7 +68,7 @@ pub(super) async fn from_backup(
     let pattern = request.back.pattern.as_ref().map(|it| quote(&it.text)).unwrap_or_default();
     let origin = Origin {
         slot,
-        act: format!("import of {pattern} from the backup of {}, slot {slot}", export.date()),
+        act: format!("import of {pattern} from the backup of {}, slot {}", export.date(), slot - 1),
         headline: format!("The backup is of {}.\n", export.date()),
         needs_consent: false,
     };
@@ -245,6 +245,9 @@ fn report(tally: &Tally, prefix: Option<&str>) -> String {
         named(session_keys, "of a session left out; only its owner can set it again"),
         named(pending_deleted, "copied without the pending entries of deleted messages"),
     ];
+    if *copied == 0 && others.iter().all(|it| it.0 == 0) {
+        return "0 keys copied back: none matches\n".to_owned();
+    }
     let others = others.into_iter().filter(|it| it.0 > 0);
     let others = others.map(|(count, text)| format!("{} {text}", counted(count, "key")));
     format!("{} copied back\n{}", counted(*copied, "key"), String::from_iter(others))

@@ -4,9 +4,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::PathBuf;
 
-use warlock_admin::shared::{Failure, Machine};
+use warlock_admin::shared::Failure;
 use warlock_runtime::keyring::Keys;
-use warlock_wal::KEYRING_FILE;
 
 use super::nodes::Head;
 use crate::format::keys::Sealing;
@@ -25,8 +24,7 @@ pub(super) struct KeyringCopy {
 }
 
 impl KeyringCopy {
-    pub(super) fn new(data_dir: Option<PathBuf>) -> Self {
-        let path = data_dir.unwrap_or_else(|| Machine::this().data_dir()).join(KEYRING_FILE);
+    pub(super) const fn new(path: PathBuf) -> Self {
         Self { path, stored: None, problem: None }
     }
 

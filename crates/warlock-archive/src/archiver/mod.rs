@@ -8,6 +8,7 @@ mod shipper;
 mod upkeep;
 
 use std::cell::Cell;
+use std::fs::File;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use self::progress::Progress;
 pub(crate) use self::progress::{ARCHIVING, FAILING, STANDING_BY};
 use self::shipper::Shipper;
 use crate::cli::ClusterFlags;
+use crate::format::description::Description;
 use crate::format::keys::Sealing;
 use crate::limits::REPORTED_CHARS_MAX;
 use crate::store::Store;
@@ -36,6 +38,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The silence after which another archiver takes over.
 const LEASE_MS: u64 = 3_000;
 
+/// An archiver without a keyring, such as that of a removed member, queues as if it had started so
+/// much later. It then works only if no other can store the key of the CA.
+const KEYLESS_DELAY_US: u64 = 1 << 52;
+
 /// How long a stopping archiver may take to store the last writes.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -45,8 +51,8 @@ pub(crate) struct Options {
     pub(crate) sealing: Sealing,
     pub(crate) interval: Duration,
     pub(crate) keep: Duration,
-    /// `None` for that of this machine's node.
-    pub(crate) data_dir: Option<PathBuf>,
+    /// The keyring of this machine's node.
+    pub(crate) keyring: PathBuf,
     pub(crate) cluster: ClusterFlags,
 }
 
@@ -62,10 +68,10 @@ struct Archiver {
 /// The connection on which an archiver claims its turn, and reports its progress (V8).
 struct Reporter<'a> {
     cluster: Cluster,
-    flags: &'a ClusterFlags,
+    options: &'a Options,
     progress: &'a Progress,
     /// The id of the archive, and the URL of the cluster's folder.
-    archive: (&'a str, String),
+    archive: (String, String),
     claimant: Claimant,
 }
 
@@ -92,28 +98,37 @@ impl Archiver {
         let mut cluster = self.persist(async || Cluster::connect(&options.cluster).await).await?;
         // Without a description, nothing shows that older objects have the same recipient.
         let needs_base = Cell::new(found.is_none());
-        let description = match found {
+        let mut description = match found {
             Some(description) => description,
             None => self.persist(async || store.describe(&options.sealing).await).await?,
         };
         loop {
-            let folder = Folder::new(store.clone(), cluster.id.clone());
+            let folder = Folder::new(store.bound_to(&description), cluster.id.clone());
             let reporter = Reporter {
                 cluster,
-                flags: &options.cluster,
+                options,
                 progress,
-                archive: (&description.id, shortened(&folder.to_string())),
+                archive: (description.id.clone(), shortened(&folder.to_string())),
                 claimant: Claimant { since_us: Time::now().0, name: process_name() },
             };
             match self.follow(reporter, &folder, &needs_base).await? {
                 Some(successor) => cluster = successor,
                 None => return Ok(()),
             }
+            if let Some(other) = self.other_archive(&description.id).await {
+                description = other;
+            }
         }
     }
 
-    /// Archives one cluster. Returns another cluster that answers in its place (V4), or `None` when
-    /// the process is to stop.
+    /// The archive that has taken the place of the one with this id, as when a volume is mounted.
+    async fn other_archive(&self, id: &str) -> Option<Description> {
+        self.store.location.directory()?;
+        self.store.inspect(&self.options.sealing).await.ok()?.filter(|found| found.id != id)
+    }
+
+    /// Archives one cluster, until another cluster (V4) or archive has taken the place. Returns the
+    /// cluster to go on with, or `None` when the process is to stop.
     async fn follow(
         &self,
         mut reporter: Reporter<'_>,
@@ -145,6 +160,9 @@ impl Archiver {
             }
             self.is_its_turn.set(false);
             self.progress.reset();
+            if self.other_archive(&reporter.archive.0).await.is_some() {
+                break;
+            }
             sleep(PAUSE).await;
         }
         Ok(Some(reporter.cluster))
@@ -204,7 +222,7 @@ impl Reporter<'_> {
 
     /// Logs in anew, and returns whether that has worked.
     async fn reconnect(&mut self) -> Result<bool, Failure> {
-        match Cluster::connect(self.flags).await {
+        match Cluster::connect(&self.options.cluster).await {
             Ok(cluster) => {
                 self.cluster = cluster;
                 Ok(true)
@@ -217,10 +235,15 @@ impl Reporter<'_> {
 
     async fn report(&self, lease_ms: u64) -> Result<ArchiveStatus, Failure> {
         let stored = self.progress.stored();
+        let mut archiver = self.claimant.clone();
+        if self.options.sealing.recipient().is_some() && File::open(&self.options.keyring).is_err()
+        {
+            archiver.since_us += KEYLESS_DELAY_US;
+        }
         let report = ArchiveStatus {
-            id: self.archive.0.to_owned(),
+            id: self.archive.0.clone(),
             store: self.archive.1.clone(),
-            archiver: self.claimant.clone(),
+            archiver,
             lease_ms,
             problem: stored.problem.as_deref().map(shortened),
             ..stored

@@ -46,7 +46,7 @@ impl<'a> Shipper<'a> {
             progress,
             stored: None,
             bases: Bases::new(folder, &options.sealing, progress),
-            keyring: KeyringCopy::new(options.data_dir.clone()),
+            keyring: KeyringCopy::new(options.keyring.clone()),
             upkeep: Upkeep::new(folder, options.keep),
             level_at: Instant::now(),
         }

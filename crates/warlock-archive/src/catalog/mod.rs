@@ -171,7 +171,9 @@ impl Catalog {
 
     fn note(&mut self, position: Position) {
         self.furthest = self.furthest.max(Some(position));
-        self.earliest = Some(self.earliest.map_or(position.time, |it| it.min(position.time)));
+        // The first object of an idle cluster has no slot, and so no time of one.
+        let time = if position.time == Time(0) { position.until } else { position.time };
+        self.earliest = Some(self.earliest.map_or(time, |it| it.min(time)));
     }
 
     fn parts(&self, base: BaseName) -> impl Iterator<Item = Listed> {

@@ -112,3 +112,9 @@ fn expiry_takes_abandoned_uploads_and_replaced_keyrings() {
     assert_eq!(all.expired(Time(0), Time(2 * HOUR)), [overtaken, keyring(1)]);
     assert_eq!(all.expired(Time(0), Time(4 * HOUR)), [overtaken, running, keyring(1)]);
 }
+
+#[test]
+fn an_archive_that_begins_while_its_cluster_is_idle_does_not_reach_back_to_1970() {
+    let idle = Name::Log(Segment { end: 5, first: 5, time: Time(0), until: Time(45) });
+    assert_eq!(catalog(&[idle, base(6), log(5, 7, 70)]).span(), Some((Time(45), Time(70))));
+}

@@ -15,7 +15,9 @@ use warlock_errors::{AdminExit, ErrorCode};
 use warlock_resp::text::escape;
 
 use crate::cli::Get;
+use crate::format::keys::PrivateKeys;
 use crate::restore::{Replayed, Restorer};
+use crate::store::location::Location;
 use crate::time::Time;
 
 /// The buffer in front of the file, in bytes.
@@ -61,6 +63,11 @@ struct Metered<W, F> {
 
 pub(super) async fn get(request: &Get, output: Output) -> Result<ExitCode, Failure> {
     let Get { restore, file: name, overwrite, ca_key_out } = request;
+    Location::parse(&restore.store)?;
+    if name.is_file() && PrivateKeys::read(name).is_ok() {
+        let message = format!("{} is the key of an archive, and is never replaced", name.display());
+        return Err(Failure::new(ErrorCode::FileExists, message).advise("Name a new file."));
+    }
     if let Some(path) = ca_key_out {
         require_new(path, name)?;
     }

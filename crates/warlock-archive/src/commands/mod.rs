@@ -13,9 +13,10 @@ use clap::CommandFactory as _;
 use rustix::fs::Mode;
 use serde_json::json;
 use warlock_admin::shared::{
-    Failure, Output, STOPPING, Signals, create_private, ended_by, unwritten,
+    Failure, Machine, Output, STOPPING, Signals, create_private, ended_by, unwritten,
 };
 use warlock_terminal::manual::{completions, write_pages};
+use warlock_wal::KEYRING_FILE;
 
 use crate::archiver::{self, Options};
 use crate::cli::{Action, Arguments, Run};
@@ -47,8 +48,9 @@ pub(crate) async fn run(action: Action, output: Output) -> Result<ExitCode, Fail
 async fn archive(request: Run, output: Output) -> Result<(), Failure> {
     let Run { store, encrypt_to, interval, keep, data_dir, cluster, .. } = request;
     let sealing = encrypt_to.as_deref().map_or(Ok(Sealing::Plain), Sealing::parse)?;
+    let keyring = data_dir.unwrap_or_else(|| Machine::this().data_dir()).join(KEYRING_FILE);
     let store = Store::create(Location::parse(&store)?)?;
-    archiver::run(store, Options { sealing, interval, keep, data_dir, cluster }, output).await
+    archiver::run(store, Options { sealing, interval, keep, keyring, cluster }, output).await
 }
 
 fn keygen(file: &Path, output: Output) -> Result<(), Failure> {

@@ -60,11 +60,14 @@ impl Service {
         Ok(Self { machine, unit, variables: variables(run, store, sealing)?, folder })
     }
 
+    pub(super) fn variables_file(&self) -> PathBuf {
+        self.machine.settings_directory().join(VARIABLES_FILE)
+    }
+
     /// Saves the variables, and waits until the service works. Returns false without a unit.
     pub(super) async fn start(self, output: Output) -> Result<bool, Failure> {
-        let directory = self.machine.settings_directory();
-        create_directories(&directory)?;
-        write_file(&directory.join(VARIABLES_FILE), &self.variables, 0o600)?;
+        create_directories(&self.machine.settings_directory())?;
+        write_file(&self.variables_file(), &self.variables, 0o600)?;
         let Some(unit) = self.unit else { return Ok(false) };
         if let Some((folder, account)) = self.folder.as_ref().zip(self.machine.node_account()) {
             give_away(folder, account).map_err(|error| unwritten(folder, &error))?;

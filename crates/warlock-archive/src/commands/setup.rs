@@ -33,14 +33,15 @@ pub(super) async fn setup(request: &Setup, output: Output) -> Result<(), Failure
     let new_directory = location.directory().filter(|path| !path.exists());
     let made = make_archive(&location, &sealing, new_key, output).await;
     made.inspect_err(|_| drop(new_directory.map(fs::remove_dir)))?;
+    let variables = service.variables_file();
     let is_started = service.start(output).await?;
 
     let recipient = sealing.recipient();
     let flag = recipient.map_or("--plain".to_owned(), |it| format!("--encrypt-to {it}"));
     // A machine with a shorter `--keep` would delete what the others are to keep.
     let [keep, interval] = [request.run.keep, request.run.interval].map(with_unit);
-    let arguments = format!("{location} --keep {keep} --interval {interval} {flag}");
-    let command = format!("sudo --preserve-env warlock-archive setup {arguments}");
+    let flags = format!("--keep {keep} --interval {interval} {flag}");
+    let command = format!("sudo --preserve-env warlock-archive setup {location} {flags}");
     output.progress_end();
     if output.json {
         let object = json!({
@@ -61,7 +62,7 @@ pub(super) async fn setup(request: &Setup, output: Output) -> Result<(), Failure
         ));
     } else {
         output.print_text("The store works. This machine has no unit for the archiver, so run:\n");
-        print_command(&format!("warlock-archive run {arguments}"));
+        print_command(&format!("(set -a; . {}; warlock-archive run)", variables.display()));
     }
     if let Some(path) = key_out {
         output.print_text(&format!(

@@ -6,7 +6,7 @@ use std::{env, io};
 
 use serde::Serialize;
 use warlock_admin::shared::{Failure, Output, counted, on_thread};
-use warlock_errors::ErrorCode;
+use warlock_errors::{AdminExit, ErrorCode};
 
 use super::get::{State, write_state};
 use super::list::Summary;
@@ -60,5 +60,5 @@ pub(super) async fn verify(request: &Restore, output: Output) -> Result<ExitCode
     let text =
         format!("restored {}{key}all objects are intact in {}", state.text(), archive.text());
     output.show(&Verified { state, archive, has_ca_key }, &text);
-    Ok(ExitCode::SUCCESS)
+    Ok(if has_ca_key == Some(false) { AdminExit::LeftOut.code() } else { 0 }.into())
 }

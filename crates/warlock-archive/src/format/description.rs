@@ -66,7 +66,8 @@ impl Description {
             (Some(_), None) => Err(needs_key()),
             (own, Some(keys)) if keys.sealings().any(|it| it.fingerprint() == *own) => Ok(()),
             (Some(_), Some(_)) => {
-                Err(Failure::new(ErrorCode::WrongArchiveKey, "the archive has another key"))
+                Err(Failure::new(ErrorCode::WrongArchiveKey, "the archive has another key")
+                    .advise("Pass the file that `setup --key-out` or `keygen` wrote for it."))
             }
         }
     }

@@ -42,7 +42,9 @@ impl Folder {
         let header = Header { path: self.path(name), ..header };
         let stored = object::encode(&header, &body, sealing);
         drop(body);
-        self.store.put(&header.path, stored).await
+        self.store.require_bound().await?;
+        self.store.put(&header.path, stored).await?;
+        self.store.require_bound().await
     }
 
     pub(crate) async fn delete(&self, names: &[Name]) -> Result<(), Failure> {

@@ -33,6 +33,8 @@ const NO_CREDENTIALS: &str = "No variable has credentials, and the machine has n
 pub(crate) struct Store {
     client: Arc<dyn ObjectStore>,
     pub(crate) location: Location,
+    /// What a directory must have while it is written to.
+    expected: Option<Description>,
 }
 
 /// What is at the top of an archive.
@@ -50,7 +52,7 @@ impl Store {
             fs::read_dir(path).map_err(|error| unusable_directory(&location, &error))?;
         }
         match location.client(purpose) {
-            Ok(client) => Ok(Self { client, location }),
+            Ok(client) => Ok(Self { client, location, expected: None }),
             Err(error) => {
                 let message = format!("{location}: {}", with_cause(&error));
                 Err(Failure::new(ErrorCode::InvalidUsage, message).advise(
@@ -75,6 +77,23 @@ impl Store {
             })?;
         }
         Self::open(location, Purpose::Upload)
+    }
+
+    /// A client that writes into a directory only while that has this description. Below the mount
+    /// point of an absent volume, writes would succeed, and leave a hole in the archive.
+    pub(crate) fn bound_to(&self, description: &Description) -> Self {
+        Self { expected: self.location.directory().map(|_| description.clone()), ..self.clone() }
+    }
+
+    /// Fails if the directory is not the one that this client is [bound to](Self::bound_to).
+    async fn require_bound(&self) -> Result<(), Failure> {
+        if self.expected.is_none() || self.description().await? == self.expected {
+            return Ok(());
+        }
+        let message =
+            format!("{} is no longer this archive: is its volume mounted?", self.location);
+        Err(Failure::new(ErrorCode::StoreUnavailable, message)
+            .advise("Mount it. If you have emptied the folder, restart the archiver."))
     }
 
     /// The description, unless there is none.
@@ -193,6 +212,8 @@ impl Store {
                 Failure::new(ErrorCode::StoreRefused, message).advise(FOLDER_ADVICE)
             }
             _ if is_refused => Failure::new(ErrorCode::StoreRefused, message),
+            Some(_) => Failure::new(ErrorCode::StoreUnavailable, message)
+                .advise("Check that the volume is mounted, and has free space."),
             _ if self.location.has_credentials() => {
                 Failure::new(ErrorCode::StoreUnavailable, message)
             }

@@ -69,7 +69,7 @@ pub(super) async fn restore(
             let had = if was_served.is_some() {
                 "The old cluster had"
             } else {
-                "The backup is too old to tell whether its cluster had"
+                "The backup does not tell whether its cluster had"
             };
             enrolment.step(&format!(
                 "{had} {flag}. To serve that, set {key} in {} and restart the node before \
@@ -109,7 +109,7 @@ fn apis(
     ]
 }
 
-/// The backup, the name of its cluster, and what that served, unless the backup is too old to tell.
+/// The backup, the name of its cluster, and what that served, if the backup tells.
 fn open(path: &Path) -> Result<(File, String, Option<SharedSettings>), BackupError> {
     let unreadable = |error: io::Error| BackupError::Unreadable(error.to_string());
     let file = open_backup(path, tempfile::tempfile).map_err(unreadable)?;
