@@ -102,6 +102,23 @@ impl Status {
         self.master.and(u32::try_from(spare).ok())
     }
 
+    /// Whether the cluster would serve as before without a member, as far as the reporting node
+    /// sees. `None` stands for any one. Where no voter can ever be spared, it is enough that the
+    /// other is well. `warlock-admin check --can-stop` asks all nodes.
+    #[must_use]
+    pub fn can_spare(&self, member: Option<&NodeStatus>) -> bool {
+        let voters = self.voters().count();
+        let majority = voters / 2 + 1;
+        let has_room = |it: &NodeStatus| !it.disk_full && !it.memory_full;
+        let leaves_enough = |counts: &dyn Fn(&NodeStatus) -> bool| {
+            member.is_some_and(|it| it.role == Role::Observer || !counts(it))
+                || self.voters().filter(|it| counts(it)).count() >= voters.min(majority + 1)
+        };
+        let takes_writes = self.voters().filter(|it| has_room(it)).count() >= majority;
+        leaves_enough(&NodeStatus::is_well)
+            && (!takes_writes || leaves_enough(&|it| it.is_well() && has_room(it)))
+    }
+
     /// What is wrong with the reporting node, if anything.
     #[must_use]
     pub fn own_trouble(&self) -> Option<&Trouble> {

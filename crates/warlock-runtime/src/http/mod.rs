@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use axum::Router;
-use axum::extract::{Extension, Request, State};
+use axum::extract::{Extension, Path, Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
@@ -99,6 +99,7 @@ pub fn start(listener: TcpListener, certificates: Arc<Certificates>) -> io::Resu
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
         .route("/readyz/peers", get(readyz_with_peers))
+        .route("/can-stop/{pod}", get(can_stop))
         .route("/founder", get(founder_line))
         .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
         .with_state(Arc::clone(&sources));
@@ -231,6 +232,23 @@ async fn founder_line(State(sources): State<Arc<Sources>>) -> (StatusCode, Strin
         (Some(_), Some(line)) => (StatusCode::OK, line),
         (Some(_), None) => (StatusCode::CONFLICT, "this node founds no cluster\n".to_owned()),
     }
+}
+
+/// 200 if this node is ready, and sees that the cluster can spare the member whose peer address
+/// begins with the DNS label `pod`, or any member if none does. Everybody may ask, so the response
+/// gives no reason.
+async fn can_stop(
+    State(sources): State<Arc<Sources>>,
+    Path(pod): Path<String>,
+) -> (StatusCode, &'static str) {
+    let agrees = sources.node.get().is_some_and(|(shared, ..)| {
+        let status = Arc::clone(&shared.status.lock());
+        let member = status.nodes.iter().find(|it| it.peer.split(['.', ':']).next() == Some(&pod));
+        unready(shared, clock::now()).is_none()
+            && !shared.membership.lock().is_transitional()
+            && status.can_spare(member)
+    });
+    if agrees { (StatusCode::OK, "yes\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "no\n") }
 }
 
 async fn readyz(

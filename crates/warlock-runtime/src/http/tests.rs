@@ -219,6 +219,47 @@ fn a_node_that_expects_a_policy_shows_nothing_until_it_has_one() {
 }
 
 #[test]
+fn a_stranger_learns_which_pods_can_stop() {
+    let mut node = Node::running();
+    node.tls.add_authority(&mut node.applier);
+    node.require("tls-http");
+    // Each letter is a member: up, down, with a full disk, with full memory, or an observer.
+    let member = |(id, letter)| NodeStatus {
+        id,
+        peer: format!("pod-{id}.nodes:7379"),
+        role: if letter == 'o' { Role::Observer } else { Role::Follower },
+        state: if letter == 'd' { NodeState::Down } else { NodeState::Up },
+        disk_full: letter == 'f',
+        memory_full: letter == 'm',
+        ..status().nodes.remove(0)
+    };
+    let answer = |pod| match &fetch(node.address, &format!("/can-stop/pod-{pod}"))[9..12] {
+        "200" => 'y',
+        "503" => 'n',
+        other => panic!("{other}"),
+    };
+    // The last answer is about a pod that is no member.
+    for (letters, expected) in [
+        ("uuu", "yyyy"),
+        ("uud", "nnyn"),
+        ("ufu", "nynn"),
+        ("ufd", "nnyn"),
+        ("mmu", "yyyy"),
+        ("mmd", "nnyn"),
+        ("uudo", "nnyyn"),
+        ("uuuuf", "yyyyyy"),
+        ("uuumd", "nnnyyn"),
+        ("uu", "yyy"),
+    ] {
+        let nodes = (0..).zip(letters.chars()).map(member).collect();
+        *node.shared.status.lock() = Arc::new(Status { nodes, ..status() });
+        assert_eq!(String::from_iter((0..=letters.len()).map(answer)), expected, "{letters}");
+    }
+    node.shared.stopping.store(true, Ordering::Release);
+    assert_eq!(answer(0), 'n');
+}
+
+#[test]
 fn ready_node_names_the_master() {
     let (_server, address, _) = serve();
     let response = fetch(address, "/readyz");
