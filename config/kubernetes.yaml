@@ -21,7 +21,7 @@ metadata:
     app.kubernetes.io/instance: warlock
     app.kubernetes.io/name: warlock
 ---
-# The Job records the founding here. While the record exists, the pods found no other cluster.
+# The setup pod records the founding here. While the record exists, the pods found no other cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -90,6 +90,64 @@ spec:
   ports:
     - { name: clients, port: 6379 }
 ---
+# Founds the cluster once, and replaces outdated pods. A Job could neither be changed nor run again.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: warlock-setup
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+spec:
+  replicas: 1
+  strategy: { type: Recreate }
+  # None: an upgrade takes as long as the nodes need.
+  progressDeadlineSeconds: 2147483647
+  selector:
+    matchLabels: { app: warlock-setup }
+  template:
+    metadata:
+      labels:
+        app: warlock-setup
+        app.kubernetes.io/instance: warlock
+        app.kubernetes.io/name: warlock
+      annotations:
+        checksum/nodes: bb757a4507231efc761008fbd6467986ac351666701979fb71f2713bfad74f07
+    spec:
+      terminationGracePeriodSeconds: 1
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: warlock-setup
+      containers:
+        - name: setup
+          command:
+            - sh
+            - -ec
+            - |
+              warlock-admin kubernetes warlock
+              touch /dev/shm/ready
+              while sleep 5; do warlock-admin kubernetes warlock >/dev/null; done
+          image: warlock:0.7.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          # By the checksum, each change of the nodes starts this pod anew. It becomes ready when
+          # all nodes are ready and up to date, so helm --wait waits for that.
+          startupProbe:
+            exec: { command: [test, -e, /dev/shm/ready] }
+            periodSeconds: 2
+            failureThreshold: 2147483647
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -102,7 +160,7 @@ spec:
   replicas: 3
   # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
-  # With that policy, a rolling update would go on while a pod is down. The Job replaces the pods.
+  # With that policy, a rolling update would go on while a pod is down. See the setup pod.
   updateStrategy: {"rollingUpdate":null,"type":"OnDelete"}
   selector:
     matchLabels: { app: warlock }
@@ -144,7 +202,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - { name: WARLOCK_CLUSTER_FOUNDERS_FILE, value: /etc/warlock/founders/founders }
           # Pod addresses change, pod names do not. warlock-0 is node 1. A pod with an empty volume
-          # waits until the Job lists it as a founder, or until it is told to join. Peers share a
+          # waits until it is listed as a founder, or until it is told to join. Peers share a
           # namespace and use short names. Clients may run in any namespace and get the full name.
           command:
             - sh
@@ -194,46 +252,3 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 20Gi }
----
-# Founds the cluster once, and replaces outdated pods. It ends when all pods are ready. It cannot be
-# a hook, because that would run only after helm --wait has waited for them.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  # The pod of a Job cannot change, and each change of the nodes needs another run.
-  name: warlock-setup-e4b4f0c6
-  labels:
-    app.kubernetes.io/instance: warlock
-    app.kubernetes.io/name: warlock
-spec:
-  # The next apply then runs it again.
-  ttlSecondsAfterFinished: 60
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/instance: warlock
-        app.kubernetes.io/name: warlock
-    spec:
-      restartPolicy: OnFailure
-      automountServiceAccountToken: true
-      enableServiceLinks: false
-      securityContext:
-        fsGroup: 10001
-        runAsGroup: 10001
-        runAsNonRoot: true
-        runAsUser: 10001
-        seccompProfile:
-          type: RuntimeDefault
-      serviceAccountName: warlock-setup
-      containers:
-        - name: setup
-          command: [warlock-admin, kubernetes, warlock]
-          image: warlock:0.7.0
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-              - ALL
-            readOnlyRootFilesystem: true
-          # A namespace with a quota admits no pod without these.
-          resources: { requests: { cpu: 10m, memory: 32Mi }, limits: { cpu: 500m, memory: 128Mi } }

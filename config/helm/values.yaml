@@ -114,7 +114,16 @@ archive:
   # A container that exceeds its memory limit is restarted, and its pod is not ready meanwhile.
   resources: {}
 
-# For all pods, including those of the Jobs.
+# The Deployment NAME-setup, which founds the cluster and replaces outdated pods.
+setup:
+  # By default none, or 100m and 128Mi as requests and limits if the nodes have resources.
+  resources: {}
+  labels: {}
+  annotations: {}
+  podLabels: {}
+  podAnnotations: {}
+
+# For all pods, including those of the setup and the backups.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -125,7 +134,7 @@ serviceAccount:
   # Empty for the namespace's default account or, with create, for the name of the objects.
   name: ""
   annotations: {}
-# false keeps the token out of the pods. Only the Job NAME-setup uses one, of its own account.
+# false keeps the token out of the pods. Only the setup pod uses one, of its own account.
 automountServiceAccountToken: true
 # Each key replaces that key of the default, and "" removes it. The default is runAsUser,
 # runAsGroup and fsGroup 10001, runAsNonRoot, and the seccompProfile RuntimeDefault.
@@ -156,7 +165,7 @@ initContainers: []
 extraContainers: []
 
 statefulSetAnnotations: {}
-# By default the Job NAME-setup replaces outdated pods, while the cluster can spare them. With
+# By default the setup pod replaces outdated pods, while the cluster can spare them. With
 # {type: OnDelete} you do that yourself. {type: RollingUpdate} goes on while a pod is down.
 updateStrategy: {}
 podDisruptionBudget:

@@ -1,117 +1,109 @@
 # shellcheck shell=bash
-# Runs the chart under the real controllers of Kubernetes. This file stands in for the kubelet: it
-# runs a warlockd for each pod and the program of the Job, and reports the status of the pods.
+# Runs the chart and real nodes under the real controllers of Kubernetes, beside faults.
+# shellcheck disable=SC2154 # start_kubelet sets $live and $programs
 
-readonly POD_NETWORK=10.213.76
-declare -A pod_uids pod_processes
-
-kube() { kubectl --namespace live "$@"; }
-
-await() { # what, command...
-    local deadline=$((SECONDS + 120))
-    until play_kubelet && "${@:2}"; do
-        ((SECONDS < deadline)) || { tail "$live"/*.log && kube get pods && fail "not in time: $1"; }
-        sleep 0.5
-    done
-}
-
-stop_pod() { # number
-    if [[ -n ${pod_processes[$1]:-} ]]; then
-        kill "${pod_processes[$1]}" 2>/dev/null || true
-        wait "${pod_processes[$1]}" || true
-    fi
-    pod_processes[$1]=
-}
-
-# Follows the pods once. One with a file down-NUMBER does not start.
-play_kubelet() {
-    local name uid number address ready
-    kube get configmap warlock-founders --output 'jsonpath={.data.founders}' >"$live/founders.new"
-    mv "$live/founders.new" "$live/founders"
-    while read -r name uid; do
-        number=${name##*-} address=$POD_NETWORK.1${name##*-}
-        if [[ $uid != "${pod_uids[$number]:-}" || -e $live/down-$number ]]; then
-            stop_pod "$number"
-            if [[ $uid != "${pod_uids[$number]:-}" ]]; then echo "$name" >>"$live/created"; fi
-            pod_uids[$number]=$uid
-        fi
-        if [[ -z ${pod_processes[$number]:-} && ! -e $live/down-$number ]]; then
-            "$programs/warlockd" --node_id $((number + 1)) --cluster.start join \
-                --cluster.founders_file "$live/founders" --data_dir "$live/volume-$number" \
-                --client.listen "$address:6379" --peer.listen "$address:7379" \
-                --http.listen "$address:9379" &>>"$live/$name.log" &
-            pod_processes[$number]=$!
-        fi
-        ready=False
-        if curl --silent --fail --noproxy '*' "$address:9379/readyz/peers"; then ready=True; fi
-        kube patch pod "$name" --subresource status --type merge --patch '{"status": {
-            "phase": "Running", "podIP": "'"$address"'", "podIPs": [{"ip": "'"$address"'"}],
-            "conditions": [{"type": "Ready", "status": "'$ready'"}]}}' 2>&1 || true
-    done >/dev/null < <(kube get pods --selector app=warlock --no-headers \
-        --output custom-columns=:metadata.name,:metadata.uid)
-}
-
-# Runs the command of the chart's Job, with the token of its service account.
-start_job() {
-    local command account=$live/var/run/secrets/kubernetes.io/serviceaccount
-    mkdir --parents "$account"
-    cp "$live/../apiserver.crt" "$account/ca.crt"
-    echo live >"$account/namespace"
-    kube create token "$(kube get jobs --output 'jsonpath={..serviceAccountName}')" \
-        >"$account/token"
-    read -ra command <<<"$(kube get jobs --output 'jsonpath={..command[*]}')"
-    _WARLOCK_MACHINE=$live KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=6443 \
-        PATH=$programs "${command[@]}" &>"$live/job.log" &
-    job=$!
-}
-
-has_job_ended() { ! kill -0 "$job" 2>/dev/null; }
-has_job_said() { grep --quiet "$1" "$live/job.log"; }
-was_created() { [[ $(xargs <"$live/created") == "$1" ]]; } # names of pods
-finish_job() { await "the Job ends" has_job_ended && wait "$job"; }
-
-# Gives the controllers and the Job time to do what they must not.
-stay() { for _ in {1..10}; do play_kubelet && sleep 0.5; done; }
-
-check_controllers() { # directory of the server's state, directory of the programs
-    local live=$1/live programs=$2 job number record
-    mkdir "$live"
-    for number in 0 1 2; do ip address add "$POD_NETWORK.1$number/32" dev lo; done
+start_controllers() { # directory of the server's state
+    local controllers=statefulset,deployment,replicaset,job,disruption,serviceaccount
     kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 \
-        --controllers statefulset,disruption,serviceaccount &>"$1/controllers.log" &
-    # It begins with the rolling update that earlier releases have.
-    helm install warlock config/helm --namespace live --create-namespace \
-        --set updateStrategy.type=RollingUpdate >/dev/null
+        --controllers $controllers,garbagecollector &>"$1/controllers.log" &
+}
 
-    echo "chart: the Job founds the cluster only when all pods have answered"
+# Begins an upgrade. `finish` waits for Helm, which must not return before all pods run the image.
+begin() { # image, options of Helm...
+    : >"$live/replaced"
+    image=$1
+    helm upgrade --install warlock config/helm --namespace live --reuse-values --wait \
+        --timeout 4m --set "image=$1" "${@:2}" >/dev/null &
+    helm_process=$!
+}
+
+finish() { # the pods that were replaced
+    wait "$helm_process" || give_up "Helm has failed"
+    all_run "$image" || give_up "Helm has returned too early"
+    were_replaced "$1" || give_up "these were not the pods that were replaced: $1"
+}
+
+# Gives the setup pod time to do what it must not.
+hold() { # what it says, the pods that were replaced
+    await "the setup pod says: $1" has_setup_said "$1"
+    sleep 8
+    were_replaced "$2" || give_up "these were not the only pods that were replaced: $2"
+}
+
+limit_range() { # least memory
+    kube apply --filename - <<END
+{apiVersion: v1, kind: LimitRange, metadata: {name: own}, spec: {limits: [{type: Container,
+  min: {cpu: 50m, memory: $1}, default: {cpu: 1, memory: 1Gi}, maxLimitRequestRatio: {cpu: 2}}]}}
+END
+}
+
+admin() { "$programs/warlock-admin" --addr "$POD_NETWORK.11:6379" "$@"; }
+
+# Once the others see that the first disk is full.
+is_last_node_needed() {
+    admin exec SET page "$(printf '%100000s' x)" &>/dev/null || true
+    [[ $(admin --json check n3) == *'"can_stop":false'*'disk full on n1'* ]]
+}
+
+check_founding() {
+    echo "chart: with a LimitRange and a named server, all pods that have answered found a cluster"
+    limit_range 64Mi
+    echo kubernetes.default.svc >"$live/api"
     touch "$live/down-2"
-    start_job
-    await "the Job waits" has_job_said "the pod warlock-2 to answer"
-    [[ ! -s $live/founders ]] || fail "the Job has not waited for all pods"
+    begin first
+    hold "the pod warlock-2 to answer" ""
+    [[ ! -s $live/founders ]] || fail "the setup pod has not waited for all pods"
     rm "$live/down-2"
-    finish_job
-    record=$(<"$live/founders")
+    finish ""
+    echo 127.0.0.1 >"$live/api"
+}
 
+check_faults() {
     echo "chart: an upgrade replaces no running pod while another is down"
     touch "$live/down-0"
-    play_kubelet
-    : >"$live/created"
-    helm upgrade warlock config/helm --namespace live --set image=newer >/dev/null
-    start_job
-    await "the pod that is down is replaced" was_created warlock-0
-    stay
-    was_created warlock-0 || fail "the upgrade has taken the majority away"
+    await "the pod is down" eval '! all_run first'
+    begin second --set resources.limits.memory=2Gi
+    hold "replacing the pod warlock-0" warlock-0
     rm "$live/down-0"
-    finish_job
-    was_created "warlock-0 warlock-2 warlock-1" || fail "the upgrade has left pods out"
+    finish "warlock-0 warlock-1 warlock-2"
+    [[ $(kube get pods --selector app=warlock-setup --output 'jsonpath={..limits.memory}') == \
+        128Mi ]] || fail "a quota would not admit the setup pod"
 
+    echo "chart: nor while the machine of a ready pod is dead"
+    touch "$live/dead-0"
+    await "the node is gone" eval '! is_node_ready 0'
+    all_run second || fail "the pod on the dead machine is not ready"
+    limit_range 256Mi
+    begin third --set setup.resources.limits.memory=256Mi
+    hold "replacing the pod warlock-0" warlock-0
+    rm "$live/dead-0"
+    finish "warlock-0 warlock-1 warlock-2"
+    kube delete limitrange own
+
+    echo "chart: nor while the disk of a ready pod is full"
+    mount --options "remount,size=$(df --output=used "$live/volume-0" | tail -1 | xargs)k" \
+        "$live/volume-0"
+    await "check --can-stop refuses" is_last_node_needed
+    all_run third || fail "the pod with the full disk is not ready"
+    begin fourth
+    hold "replacing the pod warlock-0" warlock-0
+    admin exec SET lock holder || give_up "the cluster takes no writes"
+    mount --options remount,size=1g "$live/volume-0"
+    finish "warlock-0 warlock-1 warlock-2"
+}
+
+check_lost_volumes() {
+    local record
     echo "chart: pods that have lost their volumes found no second cluster"
-    for number in 0 1 2; do stop_pod "$number"; done
-    rm --recursive "$live"/volume-*
-    play_kubelet
-    helm upgrade warlock config/helm --namespace live --reuse-values --set image=newest >/dev/null
-    start_job
-    stay
+    helm upgrade --install warlock config/helm --namespace live --wait >/dev/null
+    await "there is a record" test -s "$live/founders"
+    record=$(<"$live/founders")
+    touch "$live"/down-{0,1,2}
+    await "the nodes have stopped" eval '! pgrep --exact warlockd >/dev/null'
+    rm --recursive "$live"/volume-*/data "$live"/down-*
+    helm upgrade warlock config/helm --namespace live --set image=last >/dev/null
+    await "the pods are replaced" has_setup_said "replacing the pod warlock-0"
+    sleep 8
     [[ $(<"$live/founders") == "$record" && -z $(find "$live" -name membership) ]] ||
         fail "a second cluster was founded"
 }

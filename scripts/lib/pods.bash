@@ -108,7 +108,7 @@ await_page() { # path, pods
 
 await_ready() { await_page "$probe" "$@" >/dev/null; } # pods
 
-# Writes the record, as the Job does. scripts/stages/chart --server runs the Job itself.
+# Writes the record, as the setup pod does. scripts/stages/chart --server runs that itself.
 found() { # pods
     await_page /founder "$@" >"$place/founders"
     mv "$place/founders" "$place/secrets/founders/"

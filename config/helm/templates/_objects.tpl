@@ -36,7 +36,7 @@ because Helm 4 does not pass null from the values of a parent chart.
 
 {{/*
 The labels and annotations of an object or a pod. Takes root, and optionally labels, annotations,
-isPod and isNode. The label app selects the nodes, and a StatefulSet cannot change its selector.
+isPod and app. The label app selects the pods of a workload, which cannot change its selector.
 */}}
 {{- define "warlock.metadata" -}}
 {{- $values := .root.Values -}}
@@ -45,22 +45,9 @@ isPod and isNode. The label app selects the nodes, and a StatefulSet cannot chan
 {{- if and .isPod (hasKey $labels "app") -}}
 {{- fail "the label app selects the nodes: use another key in podLabels and commonLabels" -}}
 {{- end -}}
-{{- if .isNode }}{{ $_ := set $labels "app" (include "warlock.name" .root) }}{{ end -}}
+{{- with .app }}{{ $_ := set $labels "app" . }}{{ end -}}
 labels: {{- toYaml $labels | nindent 2 }}
 {{- with include "warlock.strings" (list $values.commonAnnotations .annotations) | fromYaml }}
 annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- end }}
-
-{{/*
-A server-side apply cannot turn a rolling update into OnDelete. So one that exists is stopped by a
-partition above all pods, and the Job changes the strategy.
-*/}}
-{{- define "warlock.updateStrategy" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "warlock.name" .) -}}
-{{- $own := dict "type" "OnDelete" "rollingUpdate" nil -}}
-{{- if dig "spec" "updateStrategy" "rollingUpdate" nil $live -}}
-{{- $own = dict "type" "RollingUpdate" "rollingUpdate" (dict "partition" 7) -}}
-{{- end -}}
-{{- .Values.updateStrategy | default $own | toJson -}}
 {{- end }}

@@ -102,23 +102,3 @@ spec:
       secret: { secretName: {{ . }}, defaultMode: 288 }
     {{- end }}
 {{- end }}
-
-{{/* The pod of the Job that founds the cluster and replaces outdated pods. */}}
-{{- define "warlock.setupPod" -}}
-{{- $name := include "warlock.name" . -}}
-{{- $account := dict "serviceAccountName" (print $name "-setup") "automountServiceAccountToken" true -}}
-metadata:
-  {{- include "warlock.metadata" (dict "root" . "isPod" true) | nindent 2 }}
-spec:
-  restartPolicy: OnFailure
-  {{- merge $account (include "warlock.pod" . | fromYaml) | toYaml | nindent 2 }}
-  {{- with (.Values.affinity).nodeAffinity }}
-  affinity: { nodeAffinity: {{ toJson . }} }
-  {{- end }}
-  containers:
-    - name: setup
-      command: [warlock-admin, kubernetes, {{ $name }}{{ if .Values.updateStrategy }}, --only-found{{ end }}]
-      {{- include "warlock.container" . | nindent 6 }}
-      # A namespace with a quota admits no pod without these.
-      resources: { requests: { cpu: 10m, memory: 32Mi }, limits: { cpu: 500m, memory: 128Mi } }
-{{- end }}

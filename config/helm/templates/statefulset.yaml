@@ -18,13 +18,13 @@ spec:
   replicas: {{ .Values.size }}
   # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
-  # With that policy, a rolling update would go on while a pod is down. The Job replaces the pods.
-  updateStrategy: {{ include "warlock.updateStrategy" . }}
+  # With that policy, a rolling update would go on while a pod is down. See the setup pod.
+  updateStrategy: {{ .Values.updateStrategy | default (dict "type" "OnDelete" "rollingUpdate" nil) | toJson }}
   selector:
     matchLabels: { app: {{ $name }} }
   template:
     metadata:
-      {{- include "warlock.metadata" (dict "root" . "isPod" true "isNode" true "labels" .Values.podLabels "annotations" $annotations) | nindent 6 }}
+      {{- include "warlock.metadata" (dict "root" . "isPod" true "app" $name "labels" .Values.podLabels "annotations" $annotations) | nindent 6 }}
     spec:
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 30 }}
       {{- include "warlock.pod" . | nindent 6 }}
@@ -46,7 +46,7 @@ spec:
           envFrom: {{ toJson . }}
           {{- end }}
           # Pod addresses change, pod names do not. warlock-0 is node 1. A pod with an empty volume
-          # waits until the Job lists it as a founder, or until it is told to join. Peers share a
+          # waits until it is listed as a founder, or until it is told to join. Peers share a
           # namespace and use short names. Clients may run in any namespace and get the full name.
           command:
             - sh

@@ -425,8 +425,8 @@ pub(crate) enum Action {
     /// Write the manual pages into a directory.
     #[command(hide = true)]
     Man { directory: PathBuf },
-    /// Found the cluster of a `StatefulSet` once, and replace its outdated pods. The chart's Job
-    /// runs this.
+    /// Found the cluster of a `StatefulSet` once, and replace its outdated pods. The chart's
+    /// setup pod runs this.
     #[command(hide = true)]
     Kubernetes {
         name: String,

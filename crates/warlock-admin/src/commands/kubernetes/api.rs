@@ -1,7 +1,7 @@
 //! Requests to the API server of Kubernetes, as the service account of this pod, and to other pods.
 
 use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, fs};
@@ -19,12 +19,16 @@ const ACCOUNT: &str = "var/run/secrets/kubernetes.io/serviceaccount";
 /// How long each step of a request may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// The same for a pod. It is short, so that earlier answers of other pods are still fresh.
+const POD_PATIENCE: Duration = Duration::from_secs(2);
+
 /// The longest response, in bytes.
 const RESPONSE_BYTES_MAX: u64 = 16 << 20;
 
 /// The API server, and the namespace of this pod.
 pub(super) struct Api {
-    server: SocketAddr,
+    /// `host:port`, where the host may be a name.
+    server: String,
     tls: Tls,
     account: PathBuf,
     namespace: String,
@@ -34,15 +38,16 @@ impl Api {
     pub(super) fn of_this_pod() -> Result<Self, Failure> {
         let account = Machine::this().path(ACCOUNT);
         let find = || {
-            let host: IpAddr = env::var("KUBERNETES_SERVICE_HOST").ok()?.parse().ok()?;
-            let server = (host, env::var("KUBERNETES_SERVICE_PORT").ok()?.parse().ok()?).into();
+            let host = env::var("KUBERNETES_SERVICE_HOST").ok()?;
+            let host = if host.contains(':') { format!("[{host}]") } else { host };
+            let server = format!("{host}:{}", env::var("KUBERNETES_SERVICE_PORT").ok()?);
             let trust = Credentials::default().with_ca_file(account.join("ca.crt")).ok()?;
             let namespace = fs::read_to_string(account.join("namespace")).ok()?.trim().to_owned();
             Some(Self { server, tls: Tls::new(&trust).ok()?, account: account.clone(), namespace })
         };
         find().ok_or_else(|| {
             Failure::new(ErrorCode::InvalidUsage, "this is no pod with a service account")
-                .advise("Install the chart, whose Job runs this command.")
+                .advise("Install the chart, whose setup pod runs this command.")
         })
     }
 
@@ -71,8 +76,8 @@ impl Api {
                 token.trim(),
                 body.len()
             );
-            let session = self.tls.session(&self.server.to_string())?;
-            exchange(rustls::StreamOwned::new(session, connect(self.server)?), &request)
+            let session = self.tls.session(&self.server)?;
+            exchange(rustls::StreamOwned::new(session, connect(&self.server, PATIENCE)?), &request)
         };
         let (status, text) = send().map_err(|error| format!("the API server: {error}"))?;
         let object: Value =
@@ -86,13 +91,19 @@ impl Api {
 
 /// The status and the body of a page of a node.
 pub(super) fn page(address: SocketAddr, path: &str) -> io::Result<(u16, String)> {
-    exchange(connect(address)?, &format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n"))
+    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
+    exchange(connect(address, POD_PATIENCE)?, &request)
 }
 
-fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let socket = TcpStream::connect_timeout(&address, PATIENCE)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
-    socket.set_write_timeout(Some(PATIENCE)).map(|()| socket)
+/// Tries each address of the server in turn.
+fn connect(server: impl ToSocketAddrs, patience: Duration) -> io::Result<TcpStream> {
+    let mut socket = Err(io::Error::other("the name has no address"));
+    for address in server.to_socket_addrs()? {
+        socket = socket.or_else(|_| TcpStream::connect_timeout(&address, patience));
+    }
+    let socket = socket?;
+    socket.set_read_timeout(Some(patience))?;
+    socket.set_write_timeout(Some(patience)).map(|()| socket)
 }
 
 /// In HTTP/1.0, the body of a response ends with its connection.
