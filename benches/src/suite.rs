@@ -136,9 +136,7 @@ impl Suite {
             Case::Listeners => self.measure_clients(listeners::measure),
             Case::Caches => self.measure_clients(listeners::measure_caches),
             Case::Eviction => self.count_misses(),
-            Case::Import => self.import(),
-            Case::Archive => self.measure_alone(archive::measure),
-            Case::ArchiveMemory => self.measure_alone(archive::memory),
+            Case::Import | Case::Archive | Case::ArchiveMemory => self.measure_tool(case),
             Case::Ordered => self.measure_ordered(),
             Case::Disk => self.measure_disk(),
             Case::Redis => self.measure_side(),
@@ -350,16 +348,17 @@ impl Suite {
         Ok(())
     }
 
-    /// Runs a case that starts its own clusters.
-    fn measure_alone(&mut self, case: fn(&Settings) -> Result<Vec<Bar>>) -> Result<()> {
+    fn measure_tool(&mut self, case: Case) -> Result<()> {
         self.stop_shared();
-        self.bars.extend(case(&self.settings)?);
-        Ok(())
-    }
-
-    fn import(&mut self) -> Result<()> {
-        let (warlock, redis) = (self.fresh()?, Redis::start(&self.settings.data_root)?);
-        self.bars.extend(imported(&self.admin(), &warlock, &redis, self.settings.snapshot_keys)?);
+        let bars = if case == Case::Import {
+            let (warlock, redis) = (self.fresh()?, Redis::start(&self.settings.data_root)?);
+            imported(&self.admin(), &warlock, &redis, self.settings.snapshot_keys)?
+        } else if case == Case::Archive {
+            archive::measure(&self.settings)?
+        } else {
+            archive::memory(&self.settings)?
+        };
+        self.bars.extend(bars);
         Ok(())
     }
 

@@ -57,13 +57,13 @@ pub fn measure(settings: &Settings) -> Result<Vec<Bar>> {
 
 /// The peak memory of an archiver that stores one base.
 pub fn memory(settings: &Settings) -> Result<Vec<Bar>> {
-    const VALUE_KIB: u64 = 64;
+    const VALUE_BYTES: usize = 64 * 1024;
     let mut options = WarlockOptions { nodes: 1, ..WarlockOptions::new(settings.warlockd.clone()) };
     options.environment.push(("WARLOCK_BACKEND_KIND".to_owned(), "disk".to_owned()));
     let sizes = [1, 10].map(|times| times * settings.catch_up_keys);
     let measure = |kib: u64| {
         let warlock = Warlock::start(&settings.data_root, &options)?;
-        let load = Workload::preload(kib / VALUE_KIB, 1024 * VALUE_KIB as usize);
+        let load = Workload::preload(1024 * kib / VALUE_BYTES as u64, VALUE_BYTES);
         let load = Workload { connections: 4, pipeline: 4, ..load };
         warlock.connect(&load)?.run(Stop::Operations(load.keys))?;
         let (archive, began) = (Archive::new(settings, &warlock, None), Instant::now());
@@ -84,10 +84,11 @@ fn loss(settings: &Settings, round: usize) -> Result<f64> {
     let mut archiver = archive.start(&warlock, "1s")?;
     let mut load = warlock.connect(&Workload { pipeline: 4, ..Workload::preload(1 << 30, 100) })?;
     // Each round ends at another point of the interval.
-    let bursts = 5 * BURSTS + BURSTS * round as u32 / settings.plan.pairs as u32;
+    let bursts = u64::from(BURSTS) * (5 * settings.plan.pairs + round) as u64;
+    let bursts = bursts / settings.plan.pairs as u64;
     let (began, mut written) = (Instant::now(), 0);
     for burst in 0..bursts {
-        sleep((Duration::from_secs(burst.into()) / BURSTS).saturating_sub(began.elapsed()));
+        sleep((Duration::from_secs(burst) / BURSTS).saturating_sub(began.elapsed()));
         written += load.run(Stop::Operations((RATE / BURSTS).into()))?.operations;
     }
     let elapsed = began.elapsed();

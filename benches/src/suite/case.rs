@@ -1,6 +1,9 @@
 //! The names of the cases.
 
+use std::sync::LazyLock;
+
 use clap::ValueEnum;
+use clap::builder::PossibleValue;
 
 /// A case of the suite, in the order of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -149,74 +152,9 @@ impl Case {
 
     /// Its name on the command line and in the report.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Set => "set",
-            Self::SetPipelined => "set-pipelined",
-            Self::SetLarge => "set-large",
-            Self::Get => "get",
-            Self::GetPipelined => "get-pipelined",
-            Self::Mixed => "mixed",
-            Self::SetAlone => "set-alone",
-            Self::Follower => "follower",
-            Self::Types => "types",
-            Self::Bullmq => "bullmq",
-            Self::Applications => "applications",
-            Self::Counts => "counts",
-            Self::Sweep => "sweep",
-            Self::Locks => "locks",
-            Self::LockRate => "lock-rate",
-            Self::Python => "python",
-            Self::Scripts => "scripts",
-            Self::ReadScripts => "read-scripts",
-            Self::Sessions => "sessions",
-            Self::EtcdNative => "etcd-native",
-            Self::Etcd => "etcd",
-            Self::Fsyncs => "fsyncs",
-            Self::SystemCalls => "system-calls",
-            Self::Allocations => "allocations",
-            Self::Failover => "failover",
-            Self::Handover => "handover",
-            Self::Membership => "membership",
-            Self::Memory => "memory",
-            Self::ManyKeys => "many-keys",
-            Self::Large => "large",
-            Self::Sweeps => "sweeps",
-            Self::MemoryTypes => "memory-types",
-            Self::Idle => "idle",
-            Self::Snapshot => "snapshot",
-            Self::CatchUp => "catch-up",
-            Self::Join => "join",
-            Self::Restart => "restart",
-            Self::Growth => "growth",
-            Self::Listeners => "listeners",
-            Self::Caches => "caches",
-            Self::Eviction => "eviction",
-            Self::Import => "import",
-            Self::Archive => "archive",
-            Self::ArchiveMemory => "archive-memory",
-            Self::Ordered => "ordered",
-            Self::Disk => "disk",
-            Self::Redis => "redis",
-            Self::Users => "users",
-            Self::Tls => "tls",
-            Self::FailoverTls => "failover-tls",
-            Self::Feeds => "feeds",
-            Self::Gateway => "gateway",
-            Self::Registry => "registry",
-            Self::Distance => "distance",
-            Self::Section => "section",
-            Self::SectionCold => "section-cold",
-            Self::SectionCalls => "section-calls",
-            Self::AgainstValkey => "against-valkey",
-            Self::AgainstReplicatedValkey => "against-replicated-valkey",
-            Self::AgainstZookeeper => "against-zookeeper",
-            Self::AgainstEtcd => "against-etcd",
-            Self::TlsCost => "tls-cost",
-            Self::ClockFreeReads => "clock-free-reads",
-            Self::ReleaseCost => "release-cost",
-            Self::Latency => "latency",
-            Self::Pauses => "pauses",
-            Self::KeySize => "key-size",
-        }
+        static VALUES: LazyLock<Vec<PossibleValue>> = LazyLock::new(|| {
+            Case::value_variants().iter().filter_map(Case::to_possible_value).collect()
+        });
+        VALUES[self as usize].get_name()
     }
 }

@@ -26,7 +26,10 @@ pub(crate) const UPLOAD_TIME_MAX: Duration = Duration::from_secs(90);
 pub(crate) const DOWNLOADS_MAX: usize = 64;
 pub(crate) const DOWNLOAD_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
-/// The longest key file, keyring or description of an archive, in bytes.
+/// The longest key file, in bytes.
+pub(crate) const KEY_FILE_BYTES_MAX: usize = 64 * 1024;
+
+/// The longest keyring or description of an archive, in bytes.
 pub(crate) const SMALL_FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// Characters of a URL or a problem that a node is told.

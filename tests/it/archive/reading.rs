@@ -107,7 +107,7 @@ fn v6_data_beyond_memory_is_replayed_on_disk() {
         let script =
             "for key = 1, 600 do redis.call('SET', ARGV[1] .. key, string.rep('x', 10000)) end";
         (0..2).for_each(|part| {
-            drop(node.connect().ok(&["EVAL", script, "0", &format!("{prefix}{part}:")]))
+            drop(node.connect().ok(&["EVAL", script, "0", &format!("{prefix}{part}:")]));
         });
     };
     fill("base");

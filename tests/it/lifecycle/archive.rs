@@ -112,6 +112,11 @@ impl Run {
                     (self.life.deployment.cluster.node(HOME).client, self.life.draw.below(1 << 30));
                 let accident = self.life.draw.one(&ALL_ACCIDENTS);
                 println!("{:6.1?} {accident:?}", self.life.started.elapsed());
+                if matches!(accident, Accident::Outrun) {
+                    // A state in the gap. It needs two slots without other writers.
+                    self.bucket.set_fault(Fault::ReadOnly);
+                    self.witness();
+                }
                 while_writing(home, seed as u64, || self.suffer(accident));
             }
             self.witness();
@@ -154,8 +159,6 @@ impl Run {
                 self.bucket.set_fault(Fault::None);
             }
             Accident::Outrun => {
-                self.bucket.set_fault(Fault::ReadOnly);
-                self.witness();
                 let mut node = Connection::new(self.life.any_node());
                 let padding = [words_with("SET absent", &[&vec![b'x'; 512 * 1024], b"XX"])];
                 (0..40).for_each(|_| drop(node.pipeline(&padding)));

@@ -15,7 +15,7 @@ use warlock_admin::shared::Failure;
 use warlock_client::text_file;
 use warlock_errors::ErrorCode;
 
-use crate::limits::SMALL_FILE_BYTES_MAX;
+use crate::limits::KEY_FILE_BYTES_MAX;
 
 const PRIVATE_PREFIX: &str = "AGE-SECRET-KEY-";
 
@@ -111,7 +111,7 @@ impl PrivateKeys {
             Failure::new(ErrorCode::WrongArchiveKey, format!("{}: {why}", path.display()))
                 .advise("Name the file that `setup --key-out`, `keygen` or `age-keygen` wrote.")
         };
-        let text = text_file::read(path, SMALL_FILE_BYTES_MAX as usize);
+        let text = text_file::read(path, KEY_FILE_BYTES_MAX);
         let text = String::from_utf8_lossy_owned(text.map_err(|error| unusable(&error))?);
         let mut keys = Self(Vec::new());
         let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');

@@ -327,11 +327,11 @@ fn read_text(path: &Path) -> Result<String, CredentialsError> {
     if path.as_os_str().is_empty() {
         return Err(CredentialsError::Invalid("the path of the credentials is empty".to_owned()));
     }
-    text_file::read_string(path, CREDENTIALS_BYTES_MAX).map_err(|error| match error.kind() {
-        io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => {
-            CredentialsError::Invalid(format!("{}: {error}", path.display()))
+    text_file::read_string(path, CREDENTIALS_BYTES_MAX).map_err(|error| {
+        match error.raw_os_error() {
+            Some(_) => failed(path)(error),
+            None => CredentialsError::Invalid(format!("{}: {error}", path.display())),
         }
-        _ => failed(path)(error),
     })
 }
 

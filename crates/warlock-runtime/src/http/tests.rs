@@ -9,8 +9,8 @@ use rustls::version::TLS13;
 use sha2::{Digest as _, Sha256};
 use warlock_node::access::opening::{Closure, Until};
 use warlock_node::status::{
-    NodePlacement, NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status,
-    Trouble,
+    ArchiveStatus, NodePlacement, NodeStatus, Role, SnapshotProgress, SnapshotStage,
+    State as NodeState, Status, Trouble,
 };
 use warlock_paxos::{Instant, NodeId};
 use warlock_store::Applier;
@@ -465,7 +465,7 @@ fn metrics_reference_is_current() {
         Some(Trouble { reason: "why".into(), is_refused: false, remedy: "", lasts_ms: None });
     *shared.status.lock() = Arc::new(status);
     shared.counters.activity.last_backup_us.store(1, Ordering::Relaxed);
-    shared.counters.activity.archives.lock().merge(crate::process::clock::now(), <_>::default());
+    shared.counters.activity.archives.lock().merge(clock::now(), ArchiveStatus::default());
     let watches = warlock_bridge::places::Places::new("watches", 1);
     let _watch = watches.take(&"app".into(), 1);
     shared.counters.activity.users.show(Box::new(EtcdTables(vec![watches])));

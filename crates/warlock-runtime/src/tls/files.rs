@@ -1,6 +1,5 @@
 //! Reads the operator's certificates, and reads them again when they change (A12).
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -225,10 +224,11 @@ impl Group {
 
 impl Content {
     fn read(setting: &'static str, path: &Path) -> Self {
-        let bytes = text_file::read(path, FILE_LENGTH_MAX).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => error.to_string(),
-            _ => format!("{error}. The node's user must be able to read it"),
-        });
+        let bytes =
+            text_file::read(path, FILE_LENGTH_MAX).map_err(|error| match error.raw_os_error() {
+                None => error.to_string(),
+                Some(_) => format!("{error}. The node's user must be able to read it"),
+            });
         Self { setting, path: path.to_owned(), bytes }
     }
 
