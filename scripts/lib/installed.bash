@@ -58,7 +58,7 @@ destroy() { # machines
     for machine in "$@"; do
         wait "${running[machine]}" 2>/dev/null || true
         ip link set "machine$machine" down
-        umount "$MACHINES/$machine"/root/{usr,var/lib/dpkg}
+        umount "$MACHINES/$machine/root"/{usr,var/lib/dpkg}
         rm --recursive --force --one-file-system "${MACHINES:?}/$machine"
     done
 }

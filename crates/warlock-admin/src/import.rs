@@ -7,14 +7,13 @@
 //! holds the same two (`files`). All this runs on one blocking thread; the async runtime only shows
 //! the progress and handles signals.
 
-pub(crate) mod backup;
 mod calls;
 mod cluster;
 pub(crate) mod connection;
 mod deadlines;
 pub(crate) mod endpoint;
 mod etcd;
-mod files;
+pub(crate) mod files;
 pub(crate) mod flushes;
 mod follow;
 mod job;

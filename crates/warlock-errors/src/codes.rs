@@ -157,7 +157,8 @@ catalogue! {
         /// Several clusters have written to the archive around that time.
         SeveralClusters = "several-clusters" => "Choose one with `--cluster`.",
         /// The archive does not have the state of that time.
-        TimeNotArchived = "time-not-archived" => "Pass a time from `warlock-archive list` as `--at`.",
+        TimeNotArchived = "time-not-archived" => "Pass a time from `warlock-archive list` as \
+            `--at`.",
         /// An object is missing, damaged or foreign, or the replay differs from the cluster.
         ArchiveDamaged = "archive-damaged" => "Put an intact copy of the object in its place, or \
             pass another time as `--at`.",

@@ -127,7 +127,8 @@ def test_files_mean_the_same_everywhere(solo: Stage) -> None:
     expected = {create(*it): "ok" for it in valid_files(ca, other, issued).items()}
     expected |= {create(*it): "invalid .*" for it in invalid_files(ca, other, issued).items()}
     expected |= dict.fromkeys(["", str(solo.folder), str(solo.folder / "missing")], "invalid .*")
-    for name, text in [("Latin-1", f"# \udce9\n{LOGIN}"), ("unmarked", encoded(LOGIN, "utf-16-le"))]:
+    misencoded = {"Latin-1": f"# \udce9\n{LOGIN}", "unmarked": encoded(LOGIN, "utf-16-le")}
+    for name, text in misencoded.items():
         expected[create(name, text)] = "invalid .*UTF-8.*"
     for name, block in unusable_cas(other, issued).items():
         expected[create(name, f"{LOGIN}[ca]\n{ca}{block}")] = r"invalid .*certificate 2\b.*"

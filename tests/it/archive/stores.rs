@@ -101,7 +101,7 @@ fn run_outlasts_throttling_and_lost_answers_and_needs_no_conditional_write() {
     assert_eq!(archive.await_level(node), state_of(archive.get(&[])));
 }
 
-/// A node closes a download that is idle for 10 s, and the `disk` backend then deletes its snapshot.
+/// A node closes a download after 10 idle seconds, and the `disk` backend deletes its snapshot.
 #[test]
 fn a_base_outlasts_a_slow_store() {
     let settings = [("backend.kind", "\"disk\""), SMALL_LOG[0], SMALL_LOG[1]];

@@ -12,6 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::error::Result;
+use crate::ports::free_address;
 
 /// The URL of an archive in the bucket.
 pub const ARCHIVE_URL: &str = "s3://bucket/warlock";
@@ -80,7 +81,7 @@ struct Request {
 impl Bucket {
     /// An empty bucket whose listings have 1,000 keys in a page, as those of S3 do.
     pub fn start() -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let listener = TcpListener::bind(free_address()?)?;
         let bucket = Self { address: listener.local_addr()?, shared: Arc::default() };
         bucket.state().page = 1000;
         let shared = Arc::clone(&bucket.shared);

@@ -574,9 +574,10 @@ pub(crate) struct LockRequest {
     "users", "follow", "replace", "master", "shard", "scan", "verify", "verify_only",
 ])))]
 pub(crate) struct Import {
-    /// A backup of Warlock, an RDB file, an AOF or any of its parts, their directory, a pipe, or - for standard input;
-    /// each may be compressed with gzip. Or a server, a Sentinel or a node of a Redis Cluster, as
-    /// HOST:PORT, the path of a Unix socket, or redis://USER:PASSWORD@HOST:PORT, with rediss:// for
+    /// A backup of Warlock, an RDB file, an AOF or any of its parts, their directory, a pipe, or -
+    /// for standard input; each may be compressed with gzip. Or a server, a Sentinel or a node of a
+    /// Redis Cluster, as HOST:PORT, the path of a Unix socket, or redis://USER:PASSWORD@HOST:PORT,
+    /// with rediss:// for
     /// TLS. Other users can read the command line, so prefer REDISCLI_AUTH for the password, with
     /// redis://USER:@HOST:PORT. Or members of etcd, as etcd://USER@HOST:PORT,HOST:PORT, with
     /// etcds:// for TLS, and the password in ETCDCTL_PASSWORD or REDISCLI_AUTH.

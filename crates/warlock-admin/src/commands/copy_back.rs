@@ -16,7 +16,7 @@ use crate::cli::Import;
 use crate::cli::undo::CopyBack;
 use crate::cluster::query::{describe, warlock};
 use crate::cluster::status::Status;
-use crate::import::backup::Converted;
+use crate::import::files::backup::Converted;
 use crate::import::flushes::displaces;
 use crate::import::undo::{Census, Copy, Named, Room, Selection, Tally};
 use crate::output::failure::Failure;

@@ -3,6 +3,7 @@
 //! Each file may hold RDB data and then commands. `locate` decides which files make up the data.
 //! They are read twice: nothing of a damaged source is to get into the cluster.
 
+pub(crate) mod backup;
 mod locate;
 mod manifest;
 pub(super) mod packing;
@@ -16,9 +17,9 @@ use warlock_node::{Export, ExportOptions};
 use warlock_rdb::{Error, FileInfo, Visitor, read_file};
 use warlock_wal::is_backup;
 
+use self::backup::Converted;
 use self::locate::{Located, locate};
 use self::packing::{Content, is_commands, is_rdb};
-use super::backup::Converted;
 use super::follow::read::{Unit, read_unit};
 use super::follow::sweeps;
 use super::limits::READ_LENGTH;

@@ -82,7 +82,9 @@ pub(crate) async fn run(store: Store, options: Options, output: Output) -> Resul
     let archiver = Archiver { store, options, progress, is_its_turn, stop };
     let mut serving = pin!(archiver.serve());
     tokio::select! {
-        outcome = &mut serving => return outcome.inspect_err(|it| archiver.progress.show(&it.message)),
+        outcome = &mut serving => {
+            return outcome.inspect_err(|failure| archiver.progress.show(&failure.message));
+        }
         _ = signals.next() => archiver.stop.notify_one(),
     }
     if archiver.is_its_turn.get() {

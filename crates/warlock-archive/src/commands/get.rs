@@ -158,7 +158,8 @@ impl State {
         let Self { cluster_id, time, until, applied, digest, .. } = self;
         let keys = self.keys.map(|keys| format!("{}, ", counted(keys, "key"))).unwrap_or_default();
         format!(
-            "cluster {} ({cluster_id}) as of {until}\n{keys}slot {applied} of {time}, digest {digest}\n",
+            "cluster {} ({cluster_id}) as of {until}\n\
+             {keys}slot {applied} of {time}, digest {digest}\n",
             escape(&self.cluster)
         )
     }

@@ -101,8 +101,8 @@ async fn await_work(unit: Unit, output: Output) -> Result<(), Failure> {
         if let Some(problem) = problem {
             let message = format!("the archive is set up, but {UNIT} does not work: {problem}");
             return Err(Failure::new(ErrorCode::Refused, message).advise(
-                "Read `journalctl -u warlock-archive`, and run this command again. The service runs \
-                 as the user warlock, and cannot read files in home directories.",
+                "Read `journalctl -u warlock-archive`, and run this command again. The service \
+                 runs as the user warlock, and cannot read files in home directories.",
             ));
         }
         sleep(LOOK_PAUSE).await;

@@ -1,5 +1,5 @@
-//! The names of the objects in the folder of a cluster. They have only slots, times and counts (V5),
-//! and suffice to tell what can be restored.
+//! The names of the objects in the folder of a cluster. They have only slots, times and counts
+//! (V5), and suffice to tell what can be restored.
 
 use std::fmt;
 

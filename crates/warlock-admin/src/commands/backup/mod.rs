@@ -36,7 +36,7 @@ use self::target::unwritten;
 use self::writer::Written;
 use super::signals::{STOPPING, Signals, ended_by};
 use crate::cli::export::{Export, Server};
-use crate::import::backup::invalid;
+use crate::import::files::backup::invalid;
 use crate::output::Output;
 use crate::output::failure::Failure;
 

@@ -9,8 +9,8 @@ use warlock_errors::ErrorCode;
 use warlock_node::{BackupError, Export, ExportError, ExportOptions};
 use warlock_wal::{FsFile, is_backup};
 
-use super::files::packing::Content;
-use super::unfit;
+use super::packing::Content;
+use crate::import::unfit;
 use crate::output::failure::Failure;
 
 /// The keys and function libraries of a verified backup.
