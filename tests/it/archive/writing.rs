@@ -175,11 +175,11 @@ fn v8_every_node_shows_the_lag_by_what_the_store_has_confirmed() {
     let archive = Archive::in_bucket(&bucket);
     let lag = |cluster: &Cluster, id| cluster.node(id).metric("warlock_archive_lag_seconds");
     assert!(lag(&cluster, 1).is_err());
-    assert!(done(cluster.node(1), &["status"]).contains("no archive, and no recent backup"));
+    assert!(done(cluster.node(1), &["status"]).contains("archive: none, and no recent backup"));
     done(cluster.node(1), &["backup", &archive.path("nightly")]);
     eventually("all nodes know of the backup", || {
         let texts = Vec::from_iter(cluster.nodes.iter().map(|node| done(node, &["status"])));
-        let knows = |text: &String| text.contains("last backup:") && !text.contains("no archive");
+        let knows = |text: &String| text.contains("last backup:") && !text.contains("none, and no");
         texts.iter().all(knows).then_some(()).ok_or(texts.concat())
     });
 

@@ -146,10 +146,9 @@ fn a_cluster_begins_with_tls_and_users() {
 fn a_backup_is_restored() {
     let mut machines = three_protected_machines();
     let page = Page::read("docs/operating/backup.md");
-    let [backup] = page.take("Create a backup");
+    let [backup, piped_backup] = page.take("Create a backup");
     let [dated] = page.take("Schedule backups");
-    let [piped_backup, piped_restore] = page.take("Back up through a pipe");
-    let [verify] = page.take("Verify a backup");
+    let [bring_back] = page.take("Bring back deleted keys");
     let [stop, restore, join, start] = page.take("Restore a cluster that was set up by hand");
     // `scripts/stages/systemd-check` runs these.
     let [_] = page.take("Restore from a backup");
@@ -157,16 +156,19 @@ fn a_backup_is_restored() {
     let [copy] = page.take("Restore a copy for testing");
     page.assert_all_taken();
 
+    machines.connect(1).ok(&["SET", "orders:1", "paid"]);
     machines.run(1, backup);
     machines.run(1, dated);
-    machines.run(1, verify);
+    machines.connect(1).ok(&["DEL", "orders:1"]);
+    machines.run(1, bring_back);
+    assert_eq!(machines.connect(1).text(&["GET", "orders:1"]), "paid");
     // Each line has a shell of its own, which need not be bash.
     machines.run(1, &piped_backup.replace("set -o pipefail", ""));
     machines.connect(1).ok(&["SET", "day", "tuesday"]);
     for number in 1..=3 {
         machines.run(number, stop);
     }
-    machines.run(1, &piped_restore.replace("sudo ", ""));
+    machines.run(1, "gunzip <monday.gz | warlockd restore - --config /etc/warlock/warlock.toml");
     machines.run(1, "rm -r /var/lib/warlock");
     machines.run(1, restore);
     for number in 2..=3 {

@@ -23,7 +23,7 @@ pub(super) fn summary(status: &Status) -> Option<String> {
     let backup = status.backup_age_ms.map(|age| format!("last backup: {} ago\n", time_span(age)));
     text.extend(backup);
     if archives.is_empty() && status.backup_age_ms.is_none_or(|age| age > BACKUP_RECENT_MS) {
-        text += &format!("no archive, and no recent backup is known. {HOW_TO_ARCHIVE}\n");
+        text += &format!("archive: none, and no recent backup is known. {HOW_TO_ARCHIVE}\n");
     }
     Some(format!("\n{text}"))
 }
