@@ -1,9 +1,9 @@
-/** Small things that the parts of the package share. */
+/** Signals, timers, text and listeners that all parts of the package use. */
 
 /** An `AbortController` and its signal in one, which costs a request far less. */
 export class Ending {
   aborted = false;
-  /** Most have one listener, which needs no set. */
+  /** Most signals have one listener, which needs no set. */
   #first: (() => void) | undefined;
   #others: Set<() => void> | undefined;
 
@@ -112,11 +112,7 @@ export function checkOptions(call: string, options: unknown, names: string): voi
 
 /** 16 random hexadecimal digits. Unlike `randomUUID`, this works on a page without TLS. */
 export function randomId(): string {
-  return hex(crypto.getRandomValues(new Uint8Array(8)));
-}
-
-export function hex(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return crypto.getRandomValues(new Uint8Array(8)).toHex();
 }
 
 export function utf8(text: string): Uint8Array<ArrayBuffer> {
@@ -176,7 +172,7 @@ export class Listeners<T> {
 
 const RESOLVED = Promise.resolve();
 
-/** As `queueMicrotask`, which in Node makes an `AsyncResource` for each call. */
+/** Queues a microtask. In Node, `queueMicrotask` would make an `AsyncResource` for each call. */
 export function soon(action: () => unknown): void {
   void RESOLVED.then(action);
 }
@@ -185,14 +181,4 @@ export function soon(action: () => unknown): void {
 export interface Receiver<T> {
   resolve(value: T): void;
   reject(error: unknown): void;
-}
-
-/** A promise with its two ends. */
-export class Deferred<T> implements Receiver<T> {
-  resolve!: (value: T) => void;
-  reject!: (error: unknown) => void;
-  readonly promise = new Promise<T>((resolve, reject) => {
-    this.resolve = resolve;
-    this.reject = reject;
-  });
 }

@@ -3,7 +3,7 @@
 import { closedError, WarlockError } from '../client/error.js';
 import { Socket } from '../client/http/socket.js';
 import { connect, type Options, type Warlock } from '../client/warlock.js';
-import { Deferred, isText, Listeners, pause, randomId, toJson } from '../util.js';
+import { isText, Listeners, pause, randomId, toJson } from '../util.js';
 import { Follower } from './follower.js';
 import {
   History,
@@ -54,7 +54,7 @@ type Params<O> = O extends (state: never, ...rest: infer Rest) => unknown
   : never;
 
 interface Waiting {
-  done: Deferred<unknown>;
+  done: PromiseWithResolvers<unknown>;
   /** The id of its entry, once the cluster has told it. */
   entry?: string;
 }
@@ -69,7 +69,7 @@ export class App<State extends object, Operations extends Record<string, Operati
   };
   readonly #waiting = new Map<string, Waiting>();
   readonly #client: Promise<Warlock>;
-  #connected = new Deferred<void>();
+  #connected = Promise.withResolvers<void>();
   #isConnected = false;
   /** The calls of this page enter the stream one after the other. */
   #queue: Promise<unknown> = Promise.resolve();
@@ -139,7 +139,7 @@ export class App<State extends object, Operations extends Record<string, Operati
       throw new TypeError(`the operations are ${Object.keys(operations).join(', ')}`);
     }
     const call: Call = { id: randomId(), time: Date.now(), version, operation, params };
-    const [text, waiting] = [toJson(call), { done: new Deferred<unknown>() }];
+    const [text, waiting] = [toJson(call), { done: Promise.withResolvers<unknown>() }];
     if (!isText(text, CALL_BYTES_MAX) || this.#waiting.size === WAITING_MAX) {
       throw new RangeError(
         `a call has at most ${CALL_BYTES_MAX} bytes, and ${WAITING_MAX} may wait`,
@@ -262,7 +262,7 @@ export class App<State extends object, Operations extends Record<string, Operati
       this.#stop(error);
       void this.#client.then((warlock) => warlock.close());
     } else if (this.#isConnected || error.code === 'damaged') {
-      if (this.#isConnected) this.#connected = new Deferred();
+      if (this.#isConnected) this.#connected = Promise.withResolvers();
       this.#isConnected = false;
       this.#listeners.disconnect.emit(error);
     }

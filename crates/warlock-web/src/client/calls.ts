@@ -6,7 +6,7 @@
  * sent apart.
  */
 
-import { Deferred, soon } from '../util.js';
+import { soon } from '../util.js';
 import type { Catalog } from './catalog.js';
 import { performance } from './clock.js';
 import { batchLength, Request, type Dispatcher } from './dispatcher.js';
@@ -32,7 +32,7 @@ interface Call {
   isHarmless: boolean;
   size: number;
   madeAt: number;
-  result: Deferred<Reply>;
+  result: PromiseWithResolvers<Reply>;
 }
 
 const AS_READ = { isHarmless: true };
@@ -83,7 +83,7 @@ export class Calls {
   }
 
   #enter(operation: Operation, guard: Guard | undefined, isRead?: boolean, isHarmless = false) {
-    const result = new Deferred<Reply>();
+    const result = Promise.withResolvers<Reply>();
     const madeAt = performance.now();
     const size = sizeOf(operation);
     this.#waiting.push({ operation, guard, isRead, isHarmless, size, madeAt, result });

@@ -1,6 +1,7 @@
+/// <reference lib="es2024.promise" preserve="true" />
 /** Sends repeatable requests to one node after the other. Requests made together share a write. */
 
-import { Deferred, listenersOf, soon, type Ending, type Signal } from '../util.js';
+import { listenersOf, soon, type Ending, type Signal } from '../util.js';
 import { now, performance } from './clock.js';
 import { abortedError, closedError, WarlockError } from './error.js';
 import { Race, type Attempt, type Runner } from './race.js';
@@ -44,7 +45,7 @@ export class Request {
     /** By `performance.now()`. */
     readonly deadline: number,
     readonly limits?: Omit<Limits, 'deadline'>,
-    readonly result = new Deferred<Reply>(),
+    readonly result = Promise.withResolvers<Reply>(),
   ) {
     this.size = sizeOf(build());
   }

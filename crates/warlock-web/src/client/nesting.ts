@@ -5,7 +5,7 @@
  * can be sure of a deadlock only if the work returns the promise of the call.
  */
 
-import { Deferred, Ending, inBackground, within } from '../util.js';
+import { Ending, inBackground, within } from '../util.js';
 import { abortedError, WarlockError } from './error.js';
 import { Lock, type Locker } from './lock.js';
 import { warnOfOwnWait } from './own-waits.js';
@@ -129,7 +129,7 @@ export async function enterAgain<T>(
   if (maxHold < lock.request.terms.maxHold) {
     throw new RangeError(`give maxHold to the outermost call for ${name}`);
   }
-  const ended = new Deferred<void>();
+  const ended = Promise.withResolvers<void>();
   outer.entered = earlier ? earlier.then(() => ended.promise) : ended.promise;
   lock.entries += 1;
   try {

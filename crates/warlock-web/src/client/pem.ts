@@ -1,6 +1,5 @@
 /** Checks certificates and keys in PEM. No message quotes their contents. */
 
-import { fromBase64 } from '../base64.js';
 import { builtin, type Pems } from './system.js';
 
 interface Block {
@@ -55,7 +54,7 @@ function certificatesOf(blocks: Block[], part: string): string {
   const pems = blocks.map((block, index) => {
     try {
       if (!isCertificate(block) || block.body === undefined) throw new Error('the block is wrong');
-      return String(new X509Certificate(fromBase64(block.body.replace(/\s/g, ''))));
+      return String(new X509Certificate(Uint8Array.fromBase64(block.body)));
     } catch (cause) {
       const message = `certificate ${index + 1} of ${part} is damaged, or is no certificate`;
       throw new TypeError(message, { cause });

@@ -1,6 +1,6 @@
 /** A WebRTC data channel to one other tab, for messages of any length. */
 
-import { concat, Deferred } from '../util.js';
+import { concat } from '../util.js';
 
 /** Bytes of one part of a message. Every browser takes 64 KiB. */
 const PART_LENGTH = 60_000;
@@ -36,7 +36,7 @@ export class Link {
   lengthMax = 1024 * 1024;
   readonly #connection: RTCPeerConnection;
   readonly #channel: RTCDataChannel;
-  readonly #described = new Deferred<void>();
+  readonly #described = Promise.withResolvers<void>();
   readonly #timer = setTimeout(() => this.close(), OPENING_MS);
   readonly #queue: Uint8Array<ArrayBuffer>[] = [];
   #queued = 0;

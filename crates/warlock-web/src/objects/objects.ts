@@ -3,7 +3,7 @@
 import { closedError, WarlockError } from '../client/error.js';
 import type { Http } from '../client/http/http.js';
 import { Mesh } from '../mesh/mesh.js';
-import { Deferred, isText, onAbort, pause, randomId } from '../util.js';
+import { isText, onAbort, pause, randomId } from '../util.js';
 import { Copy, type Surroundings } from './copy.js';
 import { SharedCounter, SharedSet, type Hold } from './handles.js';
 import { Peer, type PeerEvents } from './peer.js';
@@ -147,7 +147,7 @@ export class Objects {
   async #firstState({ name, shared, source, loaded }: Copy): Promise<void> {
     await loaded;
     this.#review();
-    const ready = new Deferred<void>();
+    const ready = Promise.withResolvers<void>();
     const check = () => {
       const refusal = this.#refusal ?? shared.refusal;
       if (source.isSynced) ready.resolve();

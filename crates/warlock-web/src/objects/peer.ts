@@ -7,7 +7,7 @@
 
 import { WarlockError, type Problem } from '../client/error.js';
 import type { Link } from '../mesh/link.js';
-import { hex, isRecord, isText, utf8 } from '../util.js';
+import { isRecord, isText, utf8 } from '../util.js';
 import { firstBatch, isClient, isEntry, NAME_BYTES_MAX, OBJECTS_MAX } from './protocol.js';
 import type { Entry, Update, Welcome } from './protocol.js';
 import type { Downstream, Upstream } from './source.js';
@@ -185,7 +185,7 @@ async function sign(secret: string | null, text: string): Promise<string | null>
   if (!isSecureContext) return '';
   const algorithm = { name: 'HMAC', hash: 'SHA-256' };
   const key = await crypto.subtle.importKey('raw', utf8(secret), algorithm, false, ['sign']);
-  return hex(new Uint8Array(await crypto.subtle.sign('HMAC', key, utf8(text))));
+  return new Uint8Array(await crypto.subtle.sign('HMAC', key, utf8(text))).toHex();
 }
 
 function isNames(names: unknown): names is string[] {

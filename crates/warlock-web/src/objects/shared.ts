@@ -1,7 +1,7 @@
 /** One object in one tab: the state that the store has confirmed, and the operations beyond it. */
 
 import { WarlockError } from '../client/error.js';
-import { Deferred, Listeners } from '../util.js';
+import { Listeners } from '../util.js';
 import { Pending, PENDING_MAX } from './pending.js';
 import type { Entry, Event, Operation, State } from './protocol.js';
 import { Replica } from './replica.js';
@@ -44,7 +44,7 @@ export class Shared {
   readonly #voided = new Set<string>();
   #writer: { id: string; usableUntil: number; made: number } | undefined;
   #view: Replica | undefined;
-  #waiting: { serials: Map<string, number>; saved: Deferred<void> }[] = [];
+  #waiting: { serials: Map<string, number>; saved: PromiseWithResolvers<void> }[] = [];
   /** Losses that `saved` has not reported, and those that no listener has heard. */
   #failure: WarlockError | undefined;
   readonly #unheard: Unconfirmed[] = [];
@@ -139,7 +139,7 @@ export class Shared {
     this.#failure = undefined;
     if (failure) return Promise.reject(failure);
     if (this.#own.size === 0) return Promise.resolve();
-    const saved = new Deferred<void>();
+    const saved = Promise.withResolvers<void>();
     this.#waiting.push({ serials: new Map(this.#own), saved });
     return saved.promise;
   }

@@ -91,7 +91,7 @@ export class Storage {
 }
 
 function open(name: string): Promise<IDBDatabase> {
-  return Promise.resolve().then(() => {
+  return Promise.try(() => {
     const request = indexedDB.open(name, 1);
     request.onupgradeneeded = () => {
       for (const store of [STATES, ENTRIES]) request.result.createObjectStore(store);

@@ -1,7 +1,6 @@
 /** The link of a room, and the keys that follow from its secret. No server gets the fragment. */
 
-import { fromBase64, toBase64, urlSafe } from '../base64.js';
-import { concat, hex, utf8 } from '../util.js';
+import { concat, utf8 } from '../util.js';
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -22,7 +21,9 @@ export function newSecret(): Bytes {
 }
 
 export function linkOf({ secret, urls, server, hasSnapshots }: Invitation): string {
-  const parts = new URLSearchParams({ room: urlSafe(toBase64(secret)) });
+  const parts = new URLSearchParams({
+    room: secret.toBase64({ alphabet: 'base64url', omitPadding: true }),
+  });
   if (urls) parts.set('via', urls.join());
   if (server) parts.set('server', server === location.origin ? '' : server);
   if (hasSnapshots) parts.set('snapshots', '1');
@@ -37,7 +38,7 @@ export function parseLink(link: string): Invitation {
     throw new TypeError('this is no whole link of a room: copy it again, with all that follows #');
   }
   return {
-    secret: fromBase64(room.replace(/-/g, '+').replace(/_/g, '/')),
+    secret: Uint8Array.fromBase64(room, { alphabet: 'base64url' }),
     urls: parts.get('via')?.split(','),
     server: server === '' ? location.origin : (server ?? undefined),
     hasSnapshots: parts.has('snapshots'),
@@ -90,7 +91,7 @@ export interface Keys {
 export async function keysOf(secret: Bytes): Promise<Keys> {
   const { derive, digest } = await hashes(secret, utf8('warlock room'));
   const [links, entries] = await Promise.all([derive(utf8('links')), derive(utf8('entries'))]);
-  const name = hex((await digest(links)).subarray(0, 16));
+  const name = (await digest(links)).subarray(0, 16).toHex();
   return { links, signals: await Cipher.of(links), entries: await Cipher.of(entries), name };
 }
 

@@ -1,7 +1,7 @@
 /** Between the core and the application: encrypts and decrypts entries, and keeps their order. */
 
 import { WarlockError } from '../client/error.js';
-import { Deferred, Listeners, utf8 } from '../util.js';
+import { Listeners, utf8 } from '../util.js';
 import type { Input, Output } from './engine.js';
 import type { Cipher } from './invitation.js';
 
@@ -34,7 +34,7 @@ export class Log {
   /** What has come while there was no listener. */
   readonly #backlog: (() => void)[] = [];
   /** The entries of this tab that are not applied, and the serial number before the first. */
-  readonly #waiting: { bytes: number; done: Deferred<void> }[] = [];
+  readonly #waiting: { bytes: number; done: PromiseWithResolvers<void> }[] = [];
   #applied = 0;
   #bytes = 0;
   #outgoing: Promise<void> = Promise.resolve();
@@ -59,7 +59,7 @@ export class Log {
 
   append(entry: Uint8Array | string): Promise<void> {
     const plain = bytesOf('an entry', entry, ENTRY_BYTES_MAX);
-    const waiting = { bytes: plain.length + ENTRY_OVERHEAD, done: new Deferred<void>() };
+    const waiting = { bytes: plain.length + ENTRY_OVERHEAD, done: Promise.withResolvers<void>() };
     if (this.#end) throw this.#end;
     if (this.snapshots && this.#listeners.size === 0) throw new TypeError(NO_LISTENER);
     if (this.#bytes + waiting.bytes > WAITING_BYTES_MAX) {

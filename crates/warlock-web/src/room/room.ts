@@ -5,7 +5,7 @@ import { WarlockError } from '../client/error.js';
 import { Http } from '../client/http/http.js';
 import type { Login } from '../client/login.js';
 import { Nodes } from '../client/nodes.js';
-import { checkOptions, Deferred, Listeners, pause, randomId } from '../util.js';
+import { checkOptions, Listeners, pause, randomId } from '../util.js';
 import type { Input, Output, View } from './engine.js';
 import { keysOf, linkOf, newSecret, parseLink, type Invitation, type Keys } from './invitation.js';
 import { Links, type LinkEvents } from './links.js';
@@ -89,7 +89,7 @@ export class Room {
   readonly #links: Links;
   readonly #server: ServerLink | undefined;
   readonly #listeners = new Listeners<Status>();
-  readonly #joined = new Deferred<void>();
+  readonly #joined = Promise.withResolvers<void>();
   #status: Status = statusOf({ phase: 'joining', members: [] } as unknown as View, this.#own);
   #author = 0;
   #sayFarewell: (() => void) | undefined;

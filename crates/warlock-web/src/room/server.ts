@@ -1,8 +1,9 @@
+/// <reference lib="es2024.promise" preserve="true" />
 /** The link to the voter that a `warlockd` runs for the room. */
 
 import { WarlockError } from '../client/error.js';
 import type { Http } from '../client/http/http.js';
-import { concat, Deferred } from '../util.js';
+import { concat } from '../util.js';
 import type { LinkEvents } from './links.js';
 
 const RETRY_MS = 500;
@@ -12,7 +13,7 @@ const BUFFERED_MAX = 16 * 1024 * 1024;
 
 export class ServerLink {
   /** Settles with the first attempt. */
-  readonly first = new Deferred<void>();
+  readonly first = Promise.withResolvers<void>();
   /** The id of the voter, while there is a link. */
   peer: string | undefined;
   #socket: WebSocket | undefined;

@@ -3,7 +3,6 @@
 import type { WarlockError } from '../client/error.js';
 import type { Http } from '../client/http/http.js';
 import { Socket } from '../client/http/socket.js';
-import { fromBase64, toBase64 } from '../base64.js';
 import type { Signal } from '../mesh/link.js';
 import { isRecord, utf8 } from '../util.js';
 import type { Cipher } from './invitation.js';
@@ -56,7 +55,7 @@ export class Signals {
     const topic = to === undefined ? this.channel : `${this.channel}:${to}`;
     const sealed = this.cipher.seal(topic, utf8(JSON.stringify({ ...message, from: this.own })));
     this.#outgoing = this.#outgoing.then(async () => {
-      this.#socket.send({ type: 'publish', topic, data: toBase64(await sealed) });
+      this.#socket.send({ type: 'publish', topic, data: (await sealed).toBase64() });
     });
   }
 
@@ -65,17 +64,17 @@ export class Signals {
    * WebRTC ends with the page, but the browser's network process delivers what a WebSocket took.
    */
   async prepareFarewell(packet: Uint8Array): Promise<() => void> {
-    const plain = utf8(JSON.stringify({ farewell: toBase64(packet), from: this.own }));
-    const data = toBase64(await this.cipher.seal(this.channel, plain));
+    const plain = utf8(JSON.stringify({ farewell: packet.toBase64(), from: this.own }));
+    const data = (await this.cipher.seal(this.channel, plain)).toBase64();
     return () => this.#socket.send({ type: 'publish', topic: this.channel, data });
   }
 
   async #take(topic: string, data: string): Promise<void> {
-    const plain = await this.cipher.open(topic, fromBase64(data));
+    const plain = await this.cipher.open(topic, Uint8Array.fromBase64(data));
     const message: unknown = plain && JSON.parse(new TextDecoder().decode(plain));
     const { from, farewell } = isRecord(message) ? message : {};
     if (typeof from !== 'string' || !/^[0-9a-f]{16}$/.test(from) || from === this.own) return;
-    if (typeof farewell === 'string') this.events.left(from, fromBase64(farewell));
+    if (typeof farewell === 'string') this.events.left(from, Uint8Array.fromBase64(farewell));
     else this.events.received(from, message as Message);
   }
 }

@@ -1,6 +1,5 @@
 /** Reads a feed as server-sent events. */
 
-import { fromBase64 } from '../../base64.js';
 import { Ending, onAbort, pause, type Signal } from '../../util.js';
 import type { Change, FeedOptions, FeedSource } from '../feed.js';
 import type { Endpoint } from '../nodes.js';
@@ -87,7 +86,8 @@ export class HttpFeed implements FeedSource {
 }
 
 function change(position: string, data: Data): Change {
-  const key = data.key ?? fromBase64(data.key_base64 ?? '');
-  const value = data.value_base64 === undefined ? data.value : fromBase64(data.value_base64);
+  const key = data.key ?? Uint8Array.fromBase64(data.key_base64 ?? '');
+  const value =
+    data.value_base64 === undefined ? data.value : Uint8Array.fromBase64(data.value_base64);
   return { event: data.event, key, ...(value === undefined ? {} : { value }), position };
 }

@@ -1,7 +1,6 @@
 /** Requests to the gateways, with failover. */
 
-import { toBase64, urlSafe } from '../../base64.js';
-import { Ending, inBackground, isRecord, onAbort, type Signal } from '../../util.js';
+import { Ending, inBackground, isRecord, onAbort, utf8, type Signal } from '../../util.js';
 import type { Credentials } from '../credentials.js';
 import { BYTES_PER_MS } from '../dispatcher.js';
 import { describeCause, WarlockError, type Problem } from '../error.js';
@@ -43,7 +42,8 @@ export class Http {
 
   /** The subprotocols that log a WebSocket in. */
   get protocols(): string[] {
-    const login = authorizationOf(this.credentials.current)?.map(urlSafe).join('.');
+    const encoding = { alphabet: 'base64url', omitPadding: true } as const;
+    const login = authorizationOf(this.credentials.current, encoding)?.join('.');
     return login === undefined ? [] : ['warlock', `warlock.${login}`];
   }
 
@@ -123,9 +123,12 @@ export class Http {
   }
 }
 
-function authorizationOf(identity: Identity): [scheme: string, secret: string] | undefined {
+function authorizationOf(
+  identity: Identity,
+  encoding?: Parameters<Uint8Array['toBase64']>[0],
+): [scheme: string, secret: string] | undefined {
   const { user = 'default', password, token } = identity;
-  if (password !== undefined) return ['basic', toBase64(`${user}:${password}`)];
+  if (password !== undefined) return ['basic', utf8(`${user}:${password}`).toBase64(encoding)];
   return token === undefined ? undefined : ['bearer', token];
 }
 

@@ -3,7 +3,7 @@
  * proxy that refuses upgrades, the stream is made of server-sent events, and renewals are requests.
  */
 
-import { Deferred, Ending, onAbort } from '../../util.js';
+import { Ending, onAbort } from '../../util.js';
 import { abortedError, WarlockError, type Problem } from '../error.js';
 import type { Endpoint } from '../nodes.js';
 import type { SessionChange, SessionEvent, Stream, Watch } from '../transport.js';
@@ -50,7 +50,7 @@ export class HttpStream implements Stream {
   readonly #closing = new Ending();
   readonly #path: string;
   /** The renewals that a WebSocket has not answered yet. */
-  readonly #renewals: Deferred<number>[] = [];
+  readonly #renewals: PromiseWithResolvers<number>[] = [];
   readonly #opening: Promise<Renew>;
   #error: WarlockError | undefined;
 
@@ -85,7 +85,7 @@ export class HttpStream implements Stream {
     const Class = await webSocketClass(http, endpoint.address, true);
     if (this.#error) throw this.#error;
     const socket = new Class(endpoint.url.replace('http', 'ws') + this.#path, http.protocols);
-    const opened = new Deferred<unknown>();
+    const opened = Promise.withResolvers<unknown>();
     socket.onopen = opened.resolve;
     socket.onerror = socket.onclose = opened.reject;
     socket.onmessage = ({ data }) => this.#receive(data as string);
@@ -93,7 +93,7 @@ export class HttpStream implements Stream {
     await opened.promise;
     if (!this.#error) socket.onerror = socket.onclose = () => this.#fail();
     return (lowest) => {
-      const renewal = new Deferred<number>();
+      const renewal = Promise.withResolvers<number>();
       this.#renewals.push(renewal);
       socket.send(JSON.stringify({ kind: 'renew', ...(lowest > 0 ? { lowest } : {}) }));
       return renewal.promise;
