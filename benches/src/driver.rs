@@ -88,7 +88,7 @@ impl Driver {
         self.finish()
     }
 
-    /// One run, which fails unless `counter`, the sum of all counters, has grown by exactly the
+    /// Measures one run. Fails unless `counter`, the sum of all counters, has grown by exactly the
     /// sections that the driver reports.
     ///
     /// The rate comes from the counter, and so omits the end too, in which waiters that poll leave

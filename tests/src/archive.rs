@@ -52,7 +52,7 @@ impl Archive {
         archive
     }
 
-    /// The same store without encryption.
+    /// Turns encryption off for this archive.
     #[must_use]
     pub fn plain(mut self) -> Self {
         self.recipient = None;
@@ -75,7 +75,7 @@ impl Archive {
         command
     }
 
-    /// Runs it to its end.
+    /// Runs `warlock-archive` to its end.
     ///
     /// # Panics
     /// If it cannot be started.

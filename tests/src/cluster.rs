@@ -68,7 +68,7 @@ impl Builder {
         self
     }
 
-    /// Has requests wait for a master or a lagging node as long as a test waits for anything. A
+    /// Makes requests wait for a master or a lagging node as long as a test waits for anything. A
     /// busy machine then delays a reply, and does not turn it into `-CLUSTERDOWN` or `-UNKNOWN`.
     #[must_use]
     pub fn patient(self) -> Self {

@@ -30,8 +30,8 @@ pub struct DevCluster {
 }
 
 impl DevCluster {
-    /// As [`Self::start`], with requests that wait as in a [patient](crate::Builder::patient)
-    /// cluster.
+    /// Starts a cluster like [`Self::start`], with requests that wait as in a
+    /// [patient](crate::Builder::patient) cluster.
     ///
     /// # Panics
     /// If the ready line does not come, or is not as documented.

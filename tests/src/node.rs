@@ -176,7 +176,7 @@ impl Node {
         self.finish()
     }
 
-    /// Has the process read its settings again (SIGHUP).
+    /// Makes the process read its settings again (SIGHUP).
     pub fn reload(&self) {
         self.signal(Signal::HUP);
     }

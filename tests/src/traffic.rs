@@ -54,8 +54,8 @@ impl Traffic {
         Self::with_timeout(writers, nodes, WRITER_TIMEOUT)
     }
 
-    /// As [`Self::start`], for a [patient](crate::Builder::patient) cluster in which no node hangs:
-    /// a writer takes no slow reply for a lost one.
+    /// Starts writers like [`Self::start`], for a [patient](crate::Builder::patient) cluster in
+    /// which no node hangs: a writer takes no slow reply for a lost one.
     #[must_use]
     pub fn patient(writers: usize, nodes: &[SocketAddr]) -> Self {
         Self::with_timeout(writers, nodes, PATIENCE)

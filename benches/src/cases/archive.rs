@@ -40,7 +40,7 @@ struct Archive {
     variables: Vec<(&'static str, String)>,
 }
 
-/// All figures but the memory.
+/// Measures all figures except the memory.
 pub fn measure(settings: &Settings) -> Result<Vec<Bar>> {
     let losses: Result<Vec<_>> = (0..settings.plan.pairs).map(|it| loss(settings, it)).collect();
     let figure = format!("writes lost when all machines die under {RATE} a second");
@@ -151,7 +151,7 @@ fn cluster(settings: &Settings) -> Result<Warlock> {
 }
 
 impl Archive {
-    /// In the bucket, or else in a folder beside the nodes.
+    /// An archive in the bucket, or else in a folder beside the nodes.
     fn new(settings: &Settings, warlock: &Warlock, bucket: Option<&Bucket>) -> Self {
         let directory = warlock.directory().to_owned();
         let folder = format!("file://{}/archive", directory.display());

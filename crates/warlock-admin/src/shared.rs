@@ -26,7 +26,7 @@ use crate::output::usage_failure;
 pub use crate::output::{Output, bytes, counted, exit_with_usage, time_span};
 
 /// Logs in as `warlock-admin` would with these `flags` and their values, and with the variables of
-/// this process. The client has the `name`, and waits `patience` for each reply.
+/// this process. The client is called `name`, and `patience` is its timeout for each reply.
 pub async fn connect(
     name: &str,
     flags: impl Iterator<Item = (&str, &OsStr)>,

@@ -195,7 +195,8 @@ fn interval(text: &str) -> Result<Duration, String> {
     interval.ok_or_else(|| "it must be at most 1m".to_owned())
 }
 
-/// `--keep 7` means days to most people, and seconds would delete their archive.
+/// Parses `--keep`, which needs a unit: `--keep 7` means days to most people, and seconds would
+/// delete their archive.
 fn retention(text: &str) -> Result<Duration, String> {
     match text.ends_with(|last: char| last.is_ascii_digit()) {
         true => Err(format!("it needs a unit, such as {text}d or {text}h")),

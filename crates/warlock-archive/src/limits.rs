@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Bytes of the log or of a base at which an object is full. None needs an upload in parts.
+/// Bytes of the log or of a base at which an object is full. No object needs a multipart upload.
 pub(crate) const OBJECT_BYTES: usize = 8 * 1024 * 1024;
 
 /// The longest object that is read. The last reply of a node may exceed [`OBJECT_BYTES`].
@@ -32,5 +32,5 @@ pub(crate) const KEY_FILE_BYTES_MAX: usize = 64 * 1024;
 /// The longest keyring or description of an archive, in bytes.
 pub(crate) const SMALL_FILE_BYTES_MAX: u64 = 64 * 1024;
 
-/// Characters of a URL or a problem that a node is told.
+/// The maximum number of characters of a URL or a problem in a report to a node.
 pub(crate) const REPORTED_CHARS_MAX: usize = 600;

@@ -22,7 +22,7 @@ impl Time {
         Self(self.0.saturating_sub(micros(span)))
     }
 
-    /// Zero if `earlier` is later.
+    /// The time since `earlier`, or zero if `earlier` is later.
     pub(crate) const fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }

@@ -20,16 +20,17 @@ pub struct Budget {
     reserved: AtomicUsize,
     /// Closes a connection that holds memory and makes no progress. Returns whether there was one.
     reclaim: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
-    /// The others with which it shares the limit.
+    /// The memory of the node's other clients, with which this budget shares the limit.
     node: OnceLock<Weak<ClientMemory>>,
 }
 
 /// What the clients of a node hold of `client.memory_max`, in bytes.
 #[derive(Debug, Default)]
 pub struct ClientMemory {
-    /// The connections of Redis clients. The links of the APIs only pass on what a budget counts.
+    /// The bytes held by the connections of Redis clients. The links of the APIs only pass on what
+    /// a budget counts.
     of_workers: AtomicUsize,
-    /// One for the gateway, and two for the etcd API.
+    /// The budgets: one for the gateway, and two for the etcd API.
     budgets: [OnceLock<Arc<Budget>>; 3],
 }
 
@@ -65,7 +66,7 @@ struct Draft {
 }
 
 impl ClientMemory {
-    /// Has a budget share the limit from now on.
+    /// Makes a budget share the limit from now on.
     ///
     /// # Panics
     /// If the node has all its budgets already.
@@ -119,7 +120,7 @@ impl Budget {
         self.limit
     }
 
-    /// What the other clients of the node leave of its size, in bytes.
+    /// What the other clients of the node leave of this budget's size, in bytes.
     #[must_use]
     pub fn available(&self) -> usize {
         self.left_of(self.limit)

@@ -11,7 +11,8 @@ pub const UNCOUNTED_BYTES: usize = 16 * KIB;
 /// Bytes of the reply to a read beyond which it may not use the last quarter of that budget.
 pub(crate) const LARGE_READ_BYTES: usize = MIB;
 
-/// A budget has this part of its limit, however much the other clients of the node hold.
+/// A budget always has its limit divided by this number, however much the other clients of the node
+/// hold.
 pub(crate) const GUARANTEED_SHARE: usize = 8;
 
 /// Limit (HTTP): Connections from the gateway to its node; fewer if open files are short. Requests

@@ -18,15 +18,15 @@ use crate::serials::{CallReply, Serials};
 pub(crate) struct Calls {
     pub(crate) session: SessionId,
     serials: watch::Sender<Serials>,
-    /// The highest serial that was given up with an unknown outcome.
+    /// The highest serial that was abandoned with an unknown outcome.
     abandoned: AtomicU64,
-    /// The highest lowest serial that the cluster has confirmed.
+    /// The highest value of `lowest` that the cluster has confirmed.
     confirmed: AtomicU64,
     /// Whether the session is lost to its holders, so that no renewal may prolong their locks.
     is_lost: AtomicBool,
 }
 
-/// The sessions of a client in which a call that was given up may still be executed.
+/// The sessions of a client in which an abandoned call may still be executed.
 #[derive(Default)]
 pub(crate) struct Unsettled(Mutex<Vec<Arc<Calls>>>);
 
@@ -134,7 +134,7 @@ impl Calls {
         }
     }
 
-    /// Has the cluster refuse every call that was given up so far.
+    /// Makes the cluster refuse every call that was abandoned so far.
     async fn settle(&self, client: &Client, deadline: Instant) -> Result<(), Error> {
         let abandoned = self.abandoned.load(Ordering::SeqCst);
         let mut serials = self.serials.subscribe();
@@ -159,7 +159,8 @@ impl Calls {
 }
 
 impl Unsettled {
-    /// After this, no exactly-once call that has failed or was dropped can take effect any more.
+    /// Settles all sessions. Afterwards, no exactly-once call that has failed or was dropped can
+    /// take effect any more.
     pub(crate) async fn settle(&self, client: &Client, deadline: Instant) -> Result<(), Error> {
         let sessions = self.sessions().clone();
         for calls in sessions {
@@ -170,7 +171,7 @@ impl Unsettled {
         Ok(())
     }
 
-    /// Whether no such call can take effect.
+    /// Whether no abandoned call can still take effect.
     pub(crate) fn is_empty(&self) -> bool {
         self.sessions().is_empty()
     }

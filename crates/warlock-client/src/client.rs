@@ -55,14 +55,14 @@ const CONNECTION_COMMANDS: &[&[&str]] = &[
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
-    /// How long [`Client::repeat`] waits for one node before it asks another as well.
+    /// How long [`Client::repeat`] waits for one node before it tries another as well.
     node_timeout: Duration,
 }
 
 struct Shared {
     dialer: Arc<Dialer>,
     place: Mutex<Place>,
-    /// Milliseconds that a node may always take, because replies are known to take so long.
+    /// Milliseconds that a node may always take, because replies are known to take that long.
     usual_ms: AtomicU64,
     call_session: CallSession,
     unsettled: Unsettled,
@@ -131,10 +131,10 @@ impl Client {
     /// A client like this one, with a connection of its own, that does or does not learn the
     /// addresses of the cluster's voters. A new client does.
     ///
-    /// It asks the node that it is connected to, at once and then every two seconds, or every 15
+    /// It queries the node that it is connected to, at once and then every two seconds, or every 15
     /// while it has a session. When that node fails, the learned addresses are tried along with the
-    /// given ones, under the same login and TLS. One that cannot be reached delays the others by
-    /// 50 ms.
+    /// given ones, under the same login and TLS. One that cannot be reached delays the others by 50
+    /// ms.
     ///
     /// Nothing is learned over a Unix socket, or from a node with `client.role = "master"`. A
     /// password that was given for a loopback address is sent to other machines only under TLS.
@@ -235,7 +235,7 @@ impl Client {
         Self { shared: Arc::new(shared), node_timeout }
     }
 
-    /// A handle to this client that asks another node if one has not answered within `timeout`.
+    /// A handle to this client that tries another node if one has not answered within `timeout`.
     pub(crate) fn with_node_timeout(&self, timeout: Duration) -> Self {
         Self { shared: Arc::clone(&self.shared), node_timeout: self.node_timeout.min(timeout) }
     }
@@ -266,7 +266,7 @@ impl Client {
         &self.shared.keeper
     }
 
-    /// Makes the questions for the members rare for as long as the result is kept.
+    /// Makes the client request the list of members less often, for as long as the result is kept.
     pub(crate) fn enter_session(&self) -> Option<Arc<()>> {
         self.shared.dialer.members.as_ref().map(|members| members.enter_session())
     }

@@ -1,4 +1,4 @@
-//! The public face of the command builder in `warlock-resp`.
+//! The public wrapper of the command builder in `warlock-resp`.
 
 use core::fmt;
 
@@ -25,7 +25,7 @@ impl Command {
         Self(self.0.args(arguments))
     }
 
-    /// Adds all words of another command, its name included.
+    /// Adds the name and the arguments of another command.
     pub(crate) fn append(self, other: &Self) -> Self {
         Self(self.0.append(&other.0))
     }

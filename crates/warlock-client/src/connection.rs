@@ -40,7 +40,7 @@ pub(crate) struct Connection {
     pub(crate) parser: ReplyParser,
     /// What arrived behind the answers to the greeting.
     pub(crate) input: BytesMut,
-    /// The command with which it has subscribed, if any.
+    /// The command with which the connection has subscribed, if any.
     pub(crate) subscription: Option<Command>,
     /// How long the node took to answer the greeting.
     pub(crate) round_trip: Duration,

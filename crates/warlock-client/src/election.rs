@@ -123,7 +123,7 @@ impl Subscriber for News {
 
     fn begin(&self, _: &Command, reply: Result<Value, Error>) -> Result<(), Error> {
         self.arrived.notify_one();
-        // Without the right to the channel, the observer only asks from time to time.
+        // Without the right to the channel, the observer only polls from time to time.
         reply.map(drop).or_else(|error| if error.lacks_right() { Ok(()) } else { Err(error) })
     }
 

@@ -22,7 +22,7 @@ pub struct LockInfo {
     pub holders: Vec<Claim>,
     /// Its waiters, in queue order.
     pub waiters: Vec<Claim>,
-    /// The success of its [job](crate::Lock::once), until the period is over.
+    /// The success of the lock's [job](crate::Lock::once), until the period is over.
     pub mark: Option<Mark>,
 }
 
@@ -32,9 +32,9 @@ pub struct LockInfo {
 pub struct Mark {
     /// The owner of the run.
     pub owner: String,
-    /// Its fencing token.
+    /// The fencing token of the run.
     pub token: Token,
-    /// How long ago it was granted the lock.
+    /// How long ago the run was granted the lock.
     pub age: Duration,
     /// The time until the job can run again.
     pub ttl: Duration,

@@ -1,4 +1,4 @@
-//! What the hook of a client is told about its locks.
+//! The lock events that a client passes to its hook.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -13,14 +13,15 @@ use crate::login::Login;
 use crate::login::address::{Address, host_of, is_socket_path};
 use crate::reply::field;
 
-/// How often a client with a session asks for the members, so that a holder is all but silent.
+/// How often a client with a session requests the list of members. The interval is long, so that a
+/// holder sends little besides its renewals.
 const SESSION_SURVEY_EVERY: Duration = Duration::from_secs(15);
 
 /// What a client and its sessions have learned.
 #[derive(Debug, Default)]
 pub(crate) struct Members {
     book: Mutex<Book>,
-    /// Each session of the client holds a clone.
+    /// Counts the sessions of the client: each holds a clone.
     sessions: Arc<()>,
 }
 
@@ -30,7 +31,7 @@ struct Book {
     view: u64,
     /// By node id.
     addresses: BTreeMap<u64, String>,
-    /// When a node has last named them, by `clock::now`.
+    /// When a node has last named the members, by `clock::now`.
     entered: Duration,
 }
 
@@ -69,7 +70,7 @@ impl Members {
 }
 
 impl Survey {
-    /// Whether a connection that has asked before should ask again.
+    /// Whether a connection that has requested the members before should do so again.
     pub(crate) fn is_due(&self) -> bool {
         Arc::strong_count(&self.members.sessions) == 1
             || clock::now() >= self.members.book().entered + SESSION_SURVEY_EVERY

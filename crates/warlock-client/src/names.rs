@@ -41,7 +41,7 @@ struct Name {
 #[derive(Clone)]
 struct LookUp {
     began: Instant,
-    /// The channel is open while the look-up runs.
+    /// The error of the look-up. The channel is open while the look-up runs.
     error: watch::Receiver<Option<String>>,
 }
 

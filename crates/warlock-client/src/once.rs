@@ -17,10 +17,10 @@ use crate::error::{Error, Loss};
 use crate::limits::SESSION_TTL_MAX;
 use crate::reply::FromValue;
 
-/// By how much the TTL of the session exceeds two call timeouts.
+/// The margin by which the TTL of the session exceeds two call timeouts.
 const SPARE_TTL: Duration = Duration::from_secs(20);
 
-/// For how long a client makes plain calls after its user was denied a session.
+/// The time for which a client makes plain calls after its user was denied a session.
 const DENIAL_LASTS: Duration = Duration::from_secs(5);
 
 /// The session of a client's calls.
@@ -29,7 +29,7 @@ pub(crate) struct CallSession(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// `None` if the user may have no session.
+    /// The calls of the session; `None` if the user may have no session.
     calls: Option<Arc<Calls>>,
     /// Until when `calls` is valid, by `clock::now`.
     end: Duration,

@@ -37,7 +37,7 @@ pub enum CallReply {
     },
     /// The outcome is unknown, and no repetition can tell it.
     Unknown(String),
-    /// This attempt was not executed, and a repetition would get the same error. If an earlier
+    /// The attempt was not executed, and a repetition would get the same error. If an earlier
     /// attempt had an unknown outcome, so has the call.
     Rejected(String),
 }

@@ -11,7 +11,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 /// The bytes of `source`, without a byte order mark. UTF-16 that has one becomes UTF-8.
 ///
 /// # Errors
-/// It cannot be read, or the result has more than `bytes_max`.
+/// The source cannot be read, or the result has more than `bytes_max`.
 pub fn decode(source: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
     let decoder = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
     let mut bytes = Vec::new();
@@ -26,24 +26,24 @@ pub fn decode(source: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
 /// Redis permits them in its files.
 ///
 /// # Errors
-/// As [`decode`], or it is binary.
+/// As for [`decode`], or the source is binary.
 pub fn read_from(source: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
     let bytes = decode(source, bytes_max)?;
     if bytes.contains(&0) { Err(not_text()) } else { Ok(with_unix_lines(&bytes)) }
 }
 
-/// [`read_from`] for a file.
+/// Reads the text of a file with [`read_from`].
 ///
 /// # Errors
-/// The same.
+/// As for [`read_from`].
 pub fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     read_from(File::open(path)?, bytes_max)
 }
 
-/// [`read`] for a file that must be valid Unicode.
+/// Reads a file like [`read`], and requires valid Unicode.
 ///
 /// # Errors
-/// The same, or it is not.
+/// As for [`read`], or the file is not valid Unicode.
 pub fn read_string(path: &Path, bytes_max: usize) -> io::Result<String> {
     String::from_utf8(read(path, bytes_max)?).map_err(|_| not_text())
 }

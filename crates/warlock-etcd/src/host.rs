@@ -14,7 +14,7 @@ pub trait Host: Node + Cluster {
     /// Has the node report on tables that the users of the API share.
     fn show(&self, tables: Vec<Arc<Places>>);
 
-    /// Has a budget of the API share its limit with the other clients of the node.
+    /// Makes a budget of the API share its limit with the other clients of the node.
     fn share_memory(&self, budget: &Arc<Budget>);
 }
 

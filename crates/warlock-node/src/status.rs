@@ -104,7 +104,7 @@ impl Status {
 
     /// Whether the cluster would serve as before without a member, as far as the reporting node
     /// sees. `None` stands for any one. Where no voter can ever be spared, it is enough that the
-    /// other is well. `warlock-admin check --can-stop` asks all nodes.
+    /// other is well. `warlock-admin check --can-stop` queries all nodes.
     #[must_use]
     pub fn can_spare(&self, member: Option<&NodeStatus>) -> bool {
         let voters = self.voters().count();

@@ -64,7 +64,7 @@ pub(crate) mod tag {
     /// The last tag that Valkey shares. It encodes these hashes differently from Redis.
     pub(crate) const HASH_WITH_DATES: u8 = 22;
     pub(crate) const HASH_LISTPACK_WITH_DATES: u8 = 23;
-    /// Valkey's use of the same number.
+    /// The tag for which Valkey uses the same number.
     pub(crate) const PATH_HASH: u8 = 23;
     pub(crate) const HASH_EXPIRING: u8 = 24;
     pub(crate) const HASH_LISTPACK_EXPIRING: u8 = 25;

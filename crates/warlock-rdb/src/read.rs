@@ -31,7 +31,8 @@ pub enum Formats {
     Redis8,
     /// The same, with either form of [back-lengths](crate::BackLengths).
     AnyBackLength,
-    /// Also those of Redis 8.12, which have version 17, and those of Valkey 9.2, with version 81.
+    /// The formats above, those of Redis 8.12 with version 17, and those of Valkey 9.2 with version
+    /// 81.
     Redis812,
 }
 

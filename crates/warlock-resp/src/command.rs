@@ -12,12 +12,12 @@ const INITIAL_BYTES: usize = 128;
 /// The most bytes that a header takes, together with the line end behind a string.
 const FRAMING_BYTES: usize = 25;
 
-/// One command: a name and arguments of any bytes, which are encoded as they are added.
+/// A command: a name and arguments of any bytes, which are encoded as they are added.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command {
-    /// The number of words, the name included.
+    /// The number of arguments, including the name.
     count: usize,
-    /// The words as bulk strings.
+    /// The name and the arguments as bulk strings.
     encoded: Vec<u8>,
 }
 
@@ -44,7 +44,7 @@ impl Command {
         arguments.into_iter().fold(self, Self::arg)
     }
 
-    /// Adds all words of another command, its name included.
+    /// Adds the name and the arguments of another command.
     #[must_use]
     pub fn append(mut self, other: &Self) -> Self {
         self.encoded.extend_from_slice(&other.encoded);

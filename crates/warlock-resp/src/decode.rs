@@ -91,12 +91,12 @@ impl ReplyParser {
         Ok(value.map(|value| (value, self.end_reply())))
     }
 
-    /// Reads on in `input`. Returns the number of bytes that the caller must remove from the front
-    /// of the input, and the reply if it ends with them. The input therefore stays short.
+    /// Continues parsing `input`. Returns the number of bytes that the caller must remove from the
+    /// front of the input, and the reply if it ends with them. The input therefore stays short.
     ///
-    /// The parser asks whether the reply `may_take` so many bytes of memory in all, and then takes
-    /// the memory of a string at once. It skips a reply that is refused or is past a limit, so that
-    /// the replies behind it can still be read.
+    /// The parser calls `may_take` with the total bytes of memory that the reply needs, and then
+    /// allocates the memory of a string at once. It skips a reply that is refused or is past a
+    /// limit, so that the replies behind it can still be read.
     ///
     /// # Errors
     /// The bytes are not the protocol, or a line is past its limit. From then on every call gives

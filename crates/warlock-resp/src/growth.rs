@@ -8,8 +8,8 @@ const DOUBLED_MAX: usize = 1024 * 1024;
 /// The least spare capacity of a larger buffer, in bytes, for the short values that follow.
 const SPARE_MIN: usize = 4096;
 
-/// Makes room for `more` bytes. A large buffer grows by an eighth instead of doubling, because its
-/// capacity counts towards the memory of clients.
+/// Reserves capacity for `more` bytes. A large buffer grows by an eighth instead of doubling,
+/// because its capacity counts towards the memory of clients.
 #[inline]
 pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     if buffer.capacity() - buffer.len() < more {

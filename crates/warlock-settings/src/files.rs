@@ -19,7 +19,8 @@ pub const ROOT_CREDENTIALS_FILE: &str = "root.credentials";
 /// What Redis loads from its directory when it starts.
 const REDIS_DATA: [&str; 3] = ["dump.rdb", "appendonlydir", "appendonly.aof"];
 
-/// How its files begin under any other name: as an RDB file, or as an AOF of commands.
+/// The first bytes by which files of Redis are recognized under any name: those of an RDB file, or
+/// of an AOF of commands.
 const REDIS_HEADS: [&[u8]; 4] = [b"REDIS0", b"VALKEY0", b"*2\r\n$6\r\nSELECT\r\n", b"#TS:"];
 
 /// What a machine has besides its settings.

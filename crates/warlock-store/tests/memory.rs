@@ -256,7 +256,8 @@ fn an_export_needs_no_memory_for_the_length_of_a_value() {
     assert!(used.bytes_max < 4 * warlock_store::limits::EXPORT_HELD_LENGTH as u64, "{used:?}");
 }
 
-/// The allocations of each act that edits so many users, of which a tenth are apps.
+/// The allocations of each administrative change that edits `count` users, of which a tenth are
+/// apps.
 fn allocations_of_edits(count: usize) -> [u64; 3] {
     let name = |it: usize| format!("{}{it}", if it.is_multiple_of(10) { "app:" } else { "user" });
     let set = |it, state: &str| {

@@ -149,7 +149,7 @@ fn v6_the_redis_backend_needs_its_program() {
     assert_eq!(serde_json::from_str::<Json>(&report).unwrap()["copied"], 2);
 }
 
-/// Each folder has an archive that the program wrote when its format was new, and never changes.
+/// The samples are archives that the program wrote when each format was new. They never change.
 #[test]
 fn v9_the_archive_of_every_format_version_is_read() {
     let mut archive = Archive::in_folder();

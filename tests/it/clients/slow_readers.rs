@@ -1,4 +1,4 @@
-//! Clients that ask for long replies and do not read them cannot exhaust the memory of a node.
+//! Clients that request long replies and do not read them cannot exhaust the memory of a node.
 
 mod fixture;
 mod samples;
@@ -17,16 +17,16 @@ use warlock_tests::{Client, PATIENCE};
 use self::fixture::{CLIENT_MEMORY, Fixture, MEMORY_CAP};
 use self::samples::{SHORT, Sample, UNCHECKED};
 
-/// Bytes that the readers of one sample ask for, if [`READERS_MAX`] of them suffice.
+/// Bytes that the readers of one sample request, if [`READERS_MAX`] of them suffice.
 const DEMAND: usize = MEMORY_CAP / 4 * 5;
 
-/// The usual limit of open files leaves room for so many.
+/// The most readers that the usual limit of open files allows.
 const READERS_MAX: usize = 700;
 
 /// Bytes from which a reply is long enough for a sample.
 const LONG_MIN: usize = 32 * 1024;
 
-/// All commands and subcommands that a client can run.
+/// The commands and subcommands that a client can run.
 fn commands() -> impl Iterator<Item = &'static CommandSpec> {
     command_table().iter().flat_map(|spec| {
         let runs_alone = spec.subcommands.is_empty() || spec.accepts_length(1);

@@ -336,7 +336,7 @@ impl Generator {
         self.has_quota = text(&self.run(&format!("WARLOCK QUOTA SET quota{round}: 1"))) == "OK";
     }
 
-    /// Has a visitor of an app leave a script, a lock and a session.
+    /// Makes a visitor of an app leave a script, a lock and a session.
     pub(super) fn write_app(&mut self, address: SocketAddr) {
         let round = self.round;
         self.run("ACL SETUSER app:life on >visit ~app:life:* %R~app-host:life.local +@lock +eval");

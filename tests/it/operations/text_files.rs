@@ -13,7 +13,8 @@ use warlock_tests::{
 const SETTINGS: &str = "# Mine.\nnode_id = 1\ndata_dir = \"data\"\ncluster.name = \"mine\"\n\
     [cluster.initial_members]\n1 = \"127.0.0.1:7379\"\n";
 
-/// Without line ends, the comment would swallow the users, or one user the rules of the next.
+/// A users file. Without line ends, the comment would swallow the users, or one user the rules of
+/// the next.
 const USERS: &str = "user default on nopass ~* &* +@all\n# More.\nuser a on >one\nuser b on >two\n";
 
 fn forms(text: &str) -> [(&'static str, Vec<u8>); 7] {
@@ -29,7 +30,7 @@ fn forms(text: &str) -> [(&'static str, Vec<u8>); 7] {
     ]
 }
 
-/// In each form of `text`, the `outcome` of using the file has the `expected` words.
+/// Checks that, for each form of `text`, the `outcome` of using the file contains `expected`.
 #[track_caller]
 fn read_alike(file: &Path, text: &str, expected: &str, mut outcome: impl FnMut() -> String) {
     for (form, bytes) in forms(text) {
@@ -39,7 +40,7 @@ fn read_alike(file: &Path, text: &str, expected: &str, mut outcome: impl FnMut()
     }
 }
 
-/// The same, and UTF-16 without its mark is refused with the remedy.
+/// Checks as `read_alike` does, and that UTF-16 without a byte order mark is refused with advice.
 #[track_caller]
 fn check(file: &Path, text: &str, expected: &str, mut outcome: impl FnMut() -> String) {
     fs::write(file, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();

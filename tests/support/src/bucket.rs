@@ -25,24 +25,24 @@ pub enum Fault {
     /// Nothing.
     #[default]
     None,
-    /// It answers nothing until the fault ends.
+    /// The bucket answers nothing until the fault ends.
     Hang,
-    /// It answers everything with 503, as under throttling.
+    /// The bucket answers everything with 503, as under throttling.
     Throttle,
-    /// It carries a write out, and closes the connection without an answer.
+    /// The bucket executes a write, and closes the connection without an answer.
     LoseAnswers,
-    /// It refuses writes and deletions.
+    /// The bucket refuses writes and deletions.
     ReadOnly,
-    /// It refuses everything but writes.
+    /// The bucket refuses everything but writes.
     WriteOnly,
-    /// It refuses deletions.
+    /// The bucket refuses deletions.
     AppendOnly,
 }
 
 /// The content and the behaviour of a bucket.
 #[derive(Debug, Default)]
 pub struct State {
-    /// By their keys.
+    /// The objects, by their keys.
     pub objects: BTreeMap<String, Arc<Vec<u8>>>,
     /// How often an object was replaced.
     pub overwrites: u64,
@@ -71,7 +71,7 @@ struct Shared {
 
 struct Request {
     method: String,
-    /// Empty for the bucket itself. `None` for another bucket.
+    /// The key of the object. Empty for the bucket itself. `None` for another bucket.
     key: Option<String>,
     query: BTreeMap<String, String>,
     is_conditional: bool,
@@ -187,7 +187,7 @@ impl State {
         }
     }
 
-    /// One page of `ListObjectsV2`.
+    /// Builds one page of `ListObjectsV2`.
     fn list(&self, query: &BTreeMap<String, String>) -> String {
         let prefix = query.get("prefix").map_or("", String::as_str);
         let after = query.get("continuation-token").or(query.get("start-after"));

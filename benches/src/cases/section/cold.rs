@@ -26,7 +26,7 @@ struct Times {
     later: Vec<f64>,
 }
 
-/// In each round, starts a process for each library and way, and times their first sections.
+/// Times the first sections of a new process, for each library and way in each round.
 pub fn measure(root: &Path, options: &WarlockOptions, plan: Plan) -> Result<Vec<Bar>> {
     let valkey = ReplicatedValkey::start(root, &[])?;
     let mut warlock = Warlock::start(root, options)?;

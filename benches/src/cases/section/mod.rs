@@ -15,7 +15,7 @@ use std::process::Command;
 use crate::driver::{Driver, Tasks};
 use crate::{Context as _, Result};
 
-/// One of Warlock's libraries, and its driver.
+/// A Warlock client library, and its driver.
 #[derive(Debug)]
 struct Library {
     name: &'static str,

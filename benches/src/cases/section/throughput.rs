@@ -76,7 +76,8 @@ struct Tables {
     details: Vec<Bar>,
 }
 
-/// Each load gets a new cluster: else it would count the slots of what the others have left.
+/// Measures each load on a new cluster, which keeps the slots for the leftovers of earlier loads
+/// out of the count.
 pub fn measure(root: &Path, options: &WarlockOptions, plan: Plan) -> Result<Vec<Bar>> {
     let (valkey, etcd) = (ReplicatedValkey::start(root, &[])?, Etcd::start(root)?);
     let mut tables = Tables::default();

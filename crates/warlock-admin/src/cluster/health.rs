@@ -39,7 +39,7 @@ pub(crate) struct Survey {
     asked: u16,
     status: Status,
     others: Vec<(u16, Status)>,
-    /// The data is that of an import that has ended without finishing.
+    /// Whether the data is from an import that has ended without finishing.
     pub(crate) has_killed_import: bool,
 }
 

@@ -9,7 +9,7 @@ use warlock_resp::text::escape;
 
 use crate::output::reply::json_bytes;
 
-/// The locks that are described in one round trip.
+/// The number of locks that one round trip describes.
 pub(crate) const AT_ONCE: usize = 200;
 
 /// The options of `LOCK.SCAN` that list both kinds, with their deadlocks.
@@ -22,7 +22,7 @@ pub(crate) enum Kind {
     Etcd,
 }
 
-/// Locks of two kinds may have the same name.
+/// The name and kind of a lock. A native lock and an etcd lock may have the same name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) struct LockId {
     #[serde(serialize_with = "text_or_hex")]
@@ -79,7 +79,7 @@ pub(crate) async fn scan(client: &Client, pattern: &str) -> Result<Vec<Lock>, Er
     }
 }
 
-/// Each cycle among these locks once, beginning with its least lock.
+/// The distinct deadlock cycles among these locks. Each begins with the lock that sorts first.
 pub(crate) fn deadlocks(locks: &[Lock]) -> Vec<Vec<LockId>> {
     let mut cycles = Vec::new();
     for mut cycle in locks.iter().map(|it| it.deadlock.clone()) {
@@ -92,14 +92,14 @@ pub(crate) fn deadlocks(locks: &[Lock]) -> Vec<Vec<LockId>> {
     cycles
 }
 
-/// As in `Possible deadlock: a -> b -> a`.
+/// Formats a cycle as in `Possible deadlock: a -> b -> a`.
 pub(crate) fn describe_deadlock(cycle: &[LockId]) -> String {
     let names = Vec::from_iter(cycle.iter().chain(cycle.first()).map(LockId::to_string));
     format!("Possible deadlock: {}", names.join(" -> "))
 }
 
 impl LockId {
-    /// The `LOCK.QUEUE` that describes it.
+    /// The `LOCK.QUEUE` command that describes this lock.
     pub(crate) fn queue(&self) -> Command {
         Command::new("LOCK.QUEUE").arg(&self.name).args((self.kind == Kind::Etcd).then_some("ETCD"))
     }
@@ -157,7 +157,7 @@ impl FromValue for Request {
     }
 }
 
-/// The fields of a map in a reply. One that is missing counts as nil.
+/// The fields of a map in a reply. A missing field counts as nil.
 struct Fields(BTreeMap<String, Value>);
 
 impl Fields {

@@ -37,7 +37,7 @@ pub(crate) struct Status {
     /// Of the node that replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rollback: Option<RollbackStatus>,
-    /// `None` from a node of 0.6.0, which does not know.
+    /// The archives of the cluster. `None` from a node of 0.6.0, which does not know.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) archives: Option<Vec<ArchiveStatus>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,7 +9,7 @@ use crate::output::time_span;
 /// A backup is recent for as long as the alert `WarlockNoRecentBackup` accepts it.
 const BACKUP_RECENT_MS: u64 = 2 * 86_400_000;
 
-/// The lag that is worth a warning, unless the archiver has reported a cause.
+/// The archive lag above which `status` warns, even if the archiver has reported no problem.
 const LAG_USUAL_MS: u64 = 300_000;
 
 /// The advice for a cluster without an archive.

@@ -22,12 +22,12 @@ use crate::import::undo::{Census, Copy, Named, Room, Selection, Tally};
 use crate::output::failure::Failure;
 use crate::output::{Output, bytes, counted};
 
-/// About what a key takes in memory besides its name and value, in bytes.
+/// The approximate memory that a key takes besides its name and value, in bytes.
 const KEY_OVERHEAD: u64 = 64;
 
 /// The keys to choose from.
 pub(super) struct OldKeys {
-    /// In the format RDB.
+    /// The keys, in the RDB format.
     pub(super) file: File,
     /// The databases to copy, and the memory that they took.
     pub(super) databases: Vec<u8>,
@@ -36,24 +36,24 @@ pub(super) struct OldKeys {
     pub(super) left_out: Option<String>,
 }
 
-/// Where old keys are from.
+/// The source of the old keys.
 pub(super) struct Origin {
-    /// They are those before this slot.
+    /// The keys are from the state before this slot.
     pub(super) slot: u64,
-    /// Names the copy in the audit trail.
+    /// The text that identifies the copy in the audit trail.
     pub(super) act: String,
-    /// A line for the operator, or nothing.
+    /// A line for the operator, which may be empty.
     pub(super) headline: String,
     /// Whether `--yes` is needed without a terminal.
     pub(super) needs_consent: bool,
 }
 
-/// For each node whose backend is known, whether that is `redis`.
+/// Whether the backend is `redis`, for each node whose backend is known.
 pub(super) fn are_on_redis(status: &Status) -> Vec<bool> {
     status.nodes.iter().filter_map(|it| Some(it.backend.as_ref()?.starts_with("redis"))).collect()
 }
 
-/// `import --match`.
+/// Runs `import --match`.
 pub(super) async fn from_backup(
     request: &Import,
     client: &Client,
@@ -129,7 +129,7 @@ pub(super) async fn copy_back(
     Ok(summarize(&tally, left_out.as_deref(), request, output))
 }
 
-/// Whether one of the databases was flushed or swapped after the last act that has this text.
+/// Whether one of the databases was flushed or swapped after the last audit record with this text.
 fn is_flushed_since(acts: &[(u64, String)], text: &str, databases: &[u8]) -> bool {
     let last = acts.iter().rposition(|it| it.1.contains(text));
     last.is_some_and(|last| acts[last..].iter().any(|it| displaces(&it.1, databases)))

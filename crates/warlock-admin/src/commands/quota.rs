@@ -26,7 +26,7 @@ struct Quota {
     max_bytes: u64,
     used_bytes: u64,
     counted: bool,
-    /// For the quota of an app: the parts of `used_bytes` that are no keys.
+    /// The parts of `used_bytes` other than keys, for the quota of an app.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     app_bytes: BTreeMap<String, u64>,
 }

@@ -79,7 +79,7 @@ impl HeldDeadlines {
         in_ms.inspect(|name| words[unit] = name.to_vec());
     }
 
-    /// Also releases the deadlines that an unfinished import has held.
+    /// Takes over the deadlines that an unfinished import has held, so that they are released too.
     pub(super) fn adopt_abandoned(&mut self) {
         let now_ms = super::now_ms().saturating_add_signed(self.ahead_ms);
         (self.earliest_ms, self.latest_ms) = (now_ms.saturating_sub(HELD_MS), now_ms + HELD_MS);

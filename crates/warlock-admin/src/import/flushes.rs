@@ -1,6 +1,6 @@
 //! Finds the flushes and swaps of other clients in the audit trail.
 //!
-//! The marker reveals only those of its own database.
+//! The import's marker reveals only the flushes and swaps of the marker's own database.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +13,14 @@ use super::endpoint::Endpoint as _;
 use super::limits::DATABASES;
 use crate::output::failure::Failure;
 
-/// What an import has to know to judge the audit trail at its end.
+/// The state that an import needs to check the audit trail at its end.
 #[derive(Default)]
 pub(super) struct Flushes {
     /// The number of the last record before the import wrote a key.
     start: u64,
-    /// The databases that it has written.
+    /// The databases that the import has written.
     databases: BTreeSet<u8>,
-    /// The flushes and swaps that it has repeated for the source.
+    /// The number of flushes and swaps that the import has replayed from the source.
     own: u64,
 }
 
@@ -60,7 +60,7 @@ impl Flushes {
         }
     }
 
-    /// Fails unless each flush or swap since the beginning was one of the import.
+    /// Fails if another client has flushed or swapped one of the written databases since `begin`.
     pub(super) fn refuse_others(&self, cluster: &mut Cluster) -> Result<(), Failure> {
         let mut records = records(cluster, &[])?;
         records.retain(|it| it.number > self.start);
@@ -79,7 +79,7 @@ impl Flushes {
     }
 }
 
-/// Whether this act of the audit trail has taken all keys out of one of the databases.
+/// Whether the change in this audit record has removed all keys from one of the databases.
 pub(crate) fn displaces(act: &str, databases: &[u8]) -> bool {
     match act.split_once(':') {
         Some(("FLUSHALL", _)) => true,

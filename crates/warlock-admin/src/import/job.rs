@@ -101,9 +101,9 @@ pub(super) fn run(
 }
 
 struct Job<'a> {
-    /// An earlier import has left its marker, and perhaps its placeholder deadlines.
+    /// Whether an earlier import has left its marker, and perhaps its placeholder deadlines.
     takes_over: bool,
-    /// What that import has copied is still to be compared with the copy.
+    /// Whether the keys that the earlier import has copied are still to be compared with the copy.
     may_have_leftovers: bool,
     writer: Writer,
     deadlines: HeldDeadlines,
@@ -200,7 +200,8 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Whether the cluster has more than the copy, after an unfinished import. It looks only once.
+    /// Whether the cluster has more than the copy, after an unfinished import. Only the first call
+    /// checks.
     fn has_leftovers(&mut self) -> Result<bool, Failure> {
         if std::mem::take(&mut self.may_have_leftovers) {
             let Writer { cluster, leftovers, .. } = &mut self.writer;

@@ -1,7 +1,7 @@
 //! Finds what an unfinished import may have copied, and the source no longer has.
 //!
-//! Nothing tells such a key from one that an application has written, so none is deleted. The
-//! marker stays instead, until the operator has decided.
+//! Such a key cannot be distinguished from one that an application has written, so none is deleted.
+//! The marker stays instead, until the operator has decided.
 
 use std::collections::HashSet;
 use std::hash::BuildHasher as _;
@@ -13,7 +13,7 @@ use super::report::{Reason, Tally};
 use super::writer::MARKER;
 use crate::output::failure::Failure;
 
-/// Hashes of the keys that the cluster had before the copy, and that it has not overwritten.
+/// Hashes of the keys that the cluster had before the copy, and that the copy has not overwritten.
 #[derive(Default)]
 pub(super) struct Leftovers(HashSet<u64>);
 
@@ -32,7 +32,7 @@ impl Leftovers {
         }
     }
 
-    /// Names those that the cluster still has.
+    /// Adds the leftover keys that the cluster still has to the tally.
     pub(super) fn name(mut self, cluster: &mut Cluster, tally: &mut Tally) -> Result<(), Failure> {
         if self.0.is_empty() {
             return Ok(());

@@ -38,7 +38,7 @@ pub(super) struct Libraries {
     own: Codes,
     /// Those of the copies so far.
     copied: Codes,
-    /// The names of all that the source has loaded.
+    /// The names of the function libraries that the source has loaded.
     loaded: BTreeSet<Vec<u8>>,
     may_replace: bool,
 }
@@ -78,7 +78,7 @@ impl Libraries {
         }
     }
 
-    /// Names those that the cluster had before the import, still has, and the source lacks.
+    /// Names the libraries that the cluster had before the import, still has, and the source lacks.
     pub(super) fn name_leftovers(
         &self,
         cluster: &mut dyn Endpoint,

@@ -77,7 +77,8 @@ struct Entry {
 }
 
 impl Writer {
-    /// `abandoned` is the marker of an unfinished import, which this one takes over.
+    /// Creates a writer. `abandoned` is the marker of an unfinished import, which this one takes
+    /// over.
     pub(super) fn new(mut cluster: Cluster, abandoned: Option<Value>) -> Result<Self, Failure> {
         let mut marker = Marker::new(MARKER);
         marker.held = abandoned.unwrap_or(Value::Null);

@@ -77,7 +77,7 @@ impl Unit {
         self.start()
     }
 
-    /// Does not wait for the process, and leaves one that runs alone.
+    /// Starts the unit without waiting for its process. A running process is left alone.
     pub(crate) fn start(self) -> Result<(), Failure> {
         systemctl(&["start", "--no-block", self.0]).map(drop)
     }
@@ -95,7 +95,7 @@ impl Unit {
         systemctl(&["is-enabled", "warlock-backup.timer"]).is_ok()
     }
 
-    /// What its process is doing.
+    /// What the unit's process is doing.
     pub fn activity(self) -> Result<Activity, Failure> {
         let names = "--property=Job,ActiveState,SubState,ExecMainStatus,StatusText";
         systemctl(&["show", names, self.0]).map(|text| Activity::parse(&text))

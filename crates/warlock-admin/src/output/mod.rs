@@ -187,7 +187,7 @@ pub(crate) fn usage_failure(error: &clap::Error) -> Option<Failure> {
     Some(Failure::new(ErrorCode::InvalidUsage, message.trim_end()))
 }
 
-/// Reports a command line that clap has not parsed, as JSON if its `words` ask for that.
+/// Reports a command line that clap has not parsed, as JSON if the arguments include `--json`.
 pub fn exit_with_usage(error: &clap::Error, words: &[OsString]) -> ExitCode {
     match usage_failure(error) {
         Some(failure) if words.iter().any(|word| word == "--json") => {
@@ -222,7 +222,7 @@ fn for_stderr(text: &str) -> String {
     wrap(&escape_lines(text), terminal_width(io::stderr()))
 }
 
-/// One JSON object as a line.
+/// Formats a JSON object as one line.
 pub(crate) fn json_line(object: &impl Serialize) -> String {
     escape_json(&serde_json::to_string(object).expect("results have string keys")) + "\n"
 }

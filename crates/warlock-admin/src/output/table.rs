@@ -6,7 +6,7 @@ use warlock_resp::text::escape;
 /// Rows under a header.
 pub(crate) struct Table(comfy_table::Table);
 
-/// One line of text, with its style.
+/// A table cell: one line of text, with its style.
 pub(crate) struct Cell(comfy_table::Cell);
 
 impl Table {

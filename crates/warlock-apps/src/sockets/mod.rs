@@ -93,7 +93,8 @@ impl Socket {
         self.next_or(interest.news()).await
     }
 
-    /// Like [`Self::next`], with any source of `news`. Dropping that future must lose nothing.
+    /// Waits like [`Self::next`], with any source of `news`. Dropping that future must lose
+    /// nothing.
     pub(crate) async fn next_or<T>(
         &mut self,
         news: impl Future<Output = Result<T, Problem>>,

@@ -24,13 +24,14 @@ use crate::limits::{BASE_AGE_MAX, LOG_BYTES_MIN, OBJECT_BYTES};
 use crate::store::folder::Folder;
 use crate::time::Time;
 
-/// The pause after a failed upload doubles from the first to the second. Each costs a snapshot.
+/// The first and the longest pause after a failed upload. The pause doubles with each failure,
+/// because every attempt costs a snapshot.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(10));
 
 /// Requests for the snapshot that are sent at a time, to hide the round trip.
 const REQUESTS_IN_FLIGHT: usize = 8;
 
-/// How often a node is reminded of a download while the store is slow.
+/// How often the archiver keeps a snapshot download alive while the store is slow.
 const REMINDER_PAUSE: Duration = Duration::from_millis(SNAPSHOT_STREAM_IDLE.millis() / 4);
 
 /// The base from which the stored log leads to the present, and the upload of the next.
@@ -51,12 +52,12 @@ struct Base {
     bytes: u64,
 }
 
-/// Dropping it ends the upload.
+/// An upload in progress. Dropping it cancels the upload.
 struct Running {
     task: JoinSet<Result<Base, Failure>>,
-    /// The address of its node.
+    /// The address of the node that provides the snapshot.
     source: String,
-    /// Bytes that are stored, and bytes in all.
+    /// The bytes stored so far, and the total.
     stored: watch::Receiver<(u64, u64)>,
     log_bytes_before: u64,
 }
@@ -67,13 +68,13 @@ struct Failed {
     pause: Duration,
 }
 
-/// One upload.
+/// The upload of one base.
 struct Upload {
     client: Client,
     folder: Folder,
     sealing: Sealing,
     has_backing_redis: bool,
-    /// The highest date of the slots before it.
+    /// The highest date of the slots before the base.
     time: Time,
     stored: watch::Sender<(u64, u64)>,
 }
@@ -95,7 +96,7 @@ impl<'a> Bases<'a> {
         }
     }
 
-    /// Goes on from the objects that make the newest state, if that can be restored.
+    /// Resumes from the objects of the newest state, if that state can be restored.
     pub(super) fn resume(&mut self, plan: Option<Plan>) {
         let Some(Plan { base: name, objects, .. }) = plan else { return };
         let of_base = objects.iter().filter(|it| matches!(it.name, Name::Base(..)));
@@ -116,7 +117,7 @@ impl<'a> Bases<'a> {
     /// Starts an upload from `source` if one is due, and returns whether it did. `time` is that of
     /// the last stored slot.
     pub(super) fn start_if_due(&mut self, source: Source, head: &Head, time: Time) -> bool {
-        // The log has left that node, so it has stalled or failed.
+        // The log now comes from another node, so the upload's node has stalled or failed.
         self.running.take_if(|running| running.source != source.address);
         let is_resting = self.failure.as_ref().is_some_and(|it| it.at.elapsed() < it.pause);
         if self.running.is_some() || is_resting || !is_due(self.current, self.log_bytes, head) {

@@ -57,7 +57,7 @@ impl KeyringCopy {
         Ok(())
     }
 
-    /// Has the keyring stored again, so that the loss of one copy does not last.
+    /// Makes the next update store the keyring again, so that a lost copy is replaced.
     pub(super) fn repeat(&mut self) {
         self.stored = None;
     }

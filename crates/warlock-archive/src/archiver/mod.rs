@@ -38,8 +38,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The silence after which another archiver takes over.
 const LEASE_MS: u64 = 3_000;
 
-/// An archiver without a keyring, such as that of a removed member, queues as if it had started so
-/// much later. It then works only if no other can store the key of the CA.
+/// An archiver without a keyring, such as that of a removed member, queues as if it had started
+/// this many microseconds later. It then works only if no other can store the key of the CA.
 const KEYLESS_DELAY_US: u64 = 1 << 52;
 
 /// How long a stopping archiver may take to store the last writes.
@@ -56,7 +56,7 @@ pub(crate) struct Options {
     pub(crate) cluster: ClusterFlags,
 }
 
-/// One process of `run`.
+/// The state of one `run` process.
 struct Archiver {
     store: Store,
     options: Options,
@@ -75,7 +75,7 @@ struct Reporter<'a> {
     claimant: Claimant,
 }
 
-/// Archives until a signal comes, or until a failure that no retry can mend.
+/// Archives until a signal comes, or until a failure that no retry can fix.
 pub(crate) async fn run(store: Store, options: Options, output: Output) -> Result<(), Failure> {
     let mut signals = Signals::catch(&STOPPING).expect("the system lets a process catch signals");
     let (progress, is_its_turn, stop) = (Progress::new(output), Cell::new(false), Notify::new());
@@ -123,14 +123,14 @@ impl Archiver {
         }
     }
 
-    /// The archive that has taken the place of the one with this id, as when a volume is mounted.
+    /// The archive that has replaced the one with this id, as happens when a volume is mounted.
     async fn other_archive(&self, id: &str) -> Option<Description> {
         self.store.location.directory()?;
         self.store.inspect(&self.options.sealing).await.ok()?.filter(|found| found.id != id)
     }
 
-    /// Archives one cluster, until another cluster (V4) or archive has taken the place. Returns the
-    /// cluster to go on with, or `None` when the process is to stop.
+    /// Archives one cluster, until another cluster (V4) or archive has replaced the current one.
+    /// Returns the cluster to continue with, or `None` when the process is to stop.
     async fn follow(
         &self,
         mut reporter: Reporter<'_>,
@@ -183,7 +183,7 @@ impl Archiver {
 }
 
 impl Reporter<'_> {
-    /// Reports, and returns whether it is this archiver's turn. `None` if no node answers.
+    /// Sends a report, and returns whether it is this archiver's turn. `None` if no node answers.
     async fn claim(&mut self) -> Result<Option<bool>, Failure> {
         match self.report(LEASE_MS).await {
             Ok(known) if known.archiver.name == self.claimant.name => Ok(Some(true)),
@@ -198,8 +198,8 @@ impl Reporter<'_> {
         }
     }
 
-    /// Returns when it is another archiver's turn. Without an answer this one goes on: two do no
-    /// harm, and none would.
+    /// Returns when it is another archiver's turn. While no node answers, this archiver continues:
+    /// two active archivers do no harm, but having none does.
     async fn keep_turn(&mut self) -> Result<(), Failure> {
         let cluster_id = self.cluster.id.clone();
         loop {
@@ -210,7 +210,7 @@ impl Reporter<'_> {
         }
     }
 
-    /// Reports a failure, and goes to the end of the queue: another machine may have more luck.
+    /// Reports a failure, and goes to the end of the queue: another machine may succeed.
     async fn step_back(&mut self, failure: &Failure) -> Result<(), Failure> {
         self.progress.note_failure(failure);
         self.claimant.since_us = Time::now().0;
@@ -254,7 +254,7 @@ impl Reporter<'_> {
     }
 }
 
-/// Whether only an operator can mend a failure.
+/// Whether only an operator can fix a failure.
 fn is_lasting(failure: &Failure) -> bool {
     use ErrorCode::{CannotConnect, ClusterDown, NoMajority, StoreUnavailable, Unknown};
     let passing = [CannotConnect, ClusterDown, NoMajority, StoreUnavailable, Unknown];

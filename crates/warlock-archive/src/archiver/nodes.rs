@@ -1,4 +1,4 @@
-//! The cluster as an archiver sees it: any node takes reports, and one gives the log.
+//! The cluster as an archiver sees it: any node takes reports, and one node provides the log.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ pub(super) const READ_TIME_MAX: Duration = Duration::from_secs(10);
 const RECORD_TIME_MAX: Duration = Duration::from_secs(5);
 const RECORD_PAUSE: Duration = Duration::from_millis(10);
 
-/// A login at a cluster that serves.
+/// An authenticated connection to a running cluster.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     client: Client,
@@ -36,7 +36,7 @@ pub(crate) struct Cluster {
 #[derive(Debug)]
 pub(super) struct Nodes {
     client: Client,
-    /// Connections stay, because the audit trail records each new one.
+    /// The connections by address. They stay open, because the audit trail records each new one.
     sources: BTreeMap<String, Source>,
     current: Option<String>,
 }
@@ -54,7 +54,7 @@ pub(super) struct Source {
 pub(super) struct Head {
     pub(super) log: LogHead,
     pub(super) date: Time,
-    /// The same moment as `date`.
+    /// The moment of `date` on this machine's monotonic clock.
     pub(super) asked_at: Instant,
 }
 
@@ -81,7 +81,7 @@ impl Nodes {
         Self { client: cluster.client.clone(), sources: BTreeMap::new(), current: None }
     }
 
-    /// Asks the node in use, or else finds another one.
+    /// Requests the head of the log from the current node, or else from another one.
     pub(super) async fn head(&mut self) -> Result<(Head, Source), Failure> {
         if let Some(source) = self.current.take().map(|address| self.source(address))
             && let Ok(head) = head(&source.log).await
@@ -103,7 +103,8 @@ impl Nodes {
         Err(failure)
     }
 
-    /// Some decided batches from `slot` on, from any node. `None` if no node that answers has them.
+    /// Reads decided batches from `slot` on, from any node. `None` if no node that answers has
+    /// them.
     pub(super) async fn read_log(&mut self, slot: u64) -> Result<Option<Bytes>, Failure> {
         let mut outcome = Err(Failure::unexpected("STATUS"));
         if let Some(address) = self.current.clone() {
@@ -127,8 +128,9 @@ impl Nodes {
         outcome
     }
 
-    /// The healthy followers first, to keep the load off the master. The given addresses come last,
-    /// in case those that the members advertise cannot be reached from here.
+    /// The addresses to try. Healthy followers come first, to keep the load off the master. The
+    /// given addresses come last, in case those that the members advertise cannot be reached from
+    /// here.
     async fn candidates(&self) -> Result<Vec<String>, Failure> {
         let status: Status = parse(&self.client.call(&warlock("STATUS")).await?, "STATUS")?;
         let mut nodes = Vec::from_iter(status.nodes.iter().filter(|it| !it.addr.is_empty()));
@@ -166,7 +168,7 @@ impl Source {
     }
 }
 
-/// The command `WARLOCK BACKUP word`.
+/// The command `WARLOCK BACKUP` with this subcommand.
 pub(super) fn backup(word: &str) -> Command {
     warlock("BACKUP").arg(word)
 }
@@ -177,7 +179,7 @@ pub(super) async fn as_follower(
     command: &Command,
     patience: Duration,
 ) -> Result<Value, Failure> {
-    // A node that is down must not use up all of the patience.
+    // A node that is down must not use up the whole timeout.
     client.identify().await?;
     match client.call_within(command, patience).await.map_err(Failure::from) {
         Err(failure) if failure.code == ErrorCode::NotFollowing => {
@@ -190,7 +192,7 @@ pub(super) async fn as_follower(
 
 async fn head(client: &Client) -> Result<Head, Failure> {
     let asked_at = Instant::now();
-    // The first waits until the node has every acknowledged write.
+    // `READY` waits until the node has every acknowledged write.
     let replies = client.pipeline(&[warlock("READY"), backup("HEAD")]).await;
     let replies =
         replies.into_iter().collect::<Result<Vec<_>, _>>().map_err(|error| match Failure::from(

@@ -12,7 +12,7 @@ use warlock_runtime::process::systemd::Manager;
 
 use crate::time::Time;
 
-/// How the status of the service begins. `setup` waits for one of these.
+/// The prefixes of the service's status. `setup` waits for one of them.
 pub(crate) const ARCHIVING: &str = "archiving";
 pub(crate) const STANDING_BY: &str = "standing by";
 pub(crate) const FAILING: &str = "failing";
@@ -32,7 +32,7 @@ pub(super) struct Progress {
 struct State {
     /// The first slot that the store has not confirmed.
     next_slot: Option<u64>,
-    /// The newest state that can be restored was so old at this instant.
+    /// An instant, and the age of the newest restorable state at that instant.
     lag: Option<(Instant, Duration)>,
     problem: Option<String>,
     /// The last status of the service.
@@ -47,8 +47,8 @@ impl Progress {
         Self { output, manager, state: RefCell::default(), changed: Notify::new() }
     }
 
-    /// Records what the store has confirmed, and what the archive lacks even so. Without a `lag`,
-    /// the newest state that can be restored is the same as before.
+    /// Records what the store has confirmed, and what the archive lacks nevertheless. Without a
+    /// `lag`, the newest state that can be restored is the same as before.
     pub(super) fn note_stored(
         &self,
         next_slot: u64,
@@ -66,7 +66,7 @@ impl Progress {
         self.state.borrow_mut().problem = Some(failure.message.clone());
     }
 
-    /// Logs a failure that the cluster cannot be told.
+    /// Logs a failure that cannot be reported to the cluster.
     pub(super) fn note_cut_off(&self, Failure { code, message, next }: &Failure) {
         self.warn(code.code(), &format!("{message} [{code}]. {next}"));
         self.manager.tell_status(&escape(format!("{FAILING}: {message}")));

@@ -1,4 +1,5 @@
-//! One turn of an archiver: stores the decided slots in order, once in each interval (V1).
+//! The log shipper, which stores the decided slots in order, once per interval, for as long as it
+//! is this archiver's turn (V1).
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -22,7 +23,7 @@ use crate::limits::{EXTENSION_PAUSE, OBJECT_BYTES};
 use crate::store::folder::Folder;
 use crate::time::Time;
 
-/// How long a node that serves may lack slots which another has given to the archive.
+/// How long a serving node may lack slots that the archive has received from another node.
 const AHEAD_TIME_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Shipper<'a> {
@@ -52,7 +53,7 @@ impl<'a> Shipper<'a> {
         }
     }
 
-    /// Goes on where the archive ends. Returns after a last round if it is told to `stop`.
+    /// Continues where the archive ends. When `stop` is notified, returns after a last round.
     pub(super) async fn run(
         mut self,
         nodes: &mut Nodes,
@@ -78,7 +79,7 @@ impl<'a> Shipper<'a> {
         }
     }
 
-    /// Stores what the cluster has decided. Without anything, it extends a period that has ended
+    /// Stores what the cluster has decided. If there is nothing new, extends a period that ended
     /// more than `idle_max` ago.
     async fn ship(&mut self, nodes: &mut Nodes, idle_max: Duration) -> Result<(), Failure> {
         let (head, source) = nodes.head().await?;
@@ -153,8 +154,9 @@ impl<'a> Shipper<'a> {
         }
     }
 
-    /// A node may apply a slot a little after another has decided it. A cluster that lacks it for
-    /// long has been rolled back, and would give other writes the same slots.
+    /// Fails if the cluster has lacked an archived slot for too long. A node may apply a slot a
+    /// little after another has decided it, but a cluster that lacks the slot for long has been
+    /// rolled back, and would give other writes the same slots.
     fn require_level_soon(&self, stored: Position, head: &Head) -> Result<(), Failure> {
         if self.level_at.elapsed() < AHEAD_TIME_MAX {
             return Ok(());

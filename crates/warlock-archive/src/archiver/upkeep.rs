@@ -1,5 +1,5 @@
-//! Lists the whole folder now and then, beside the log: to notice lost objects, and to delete the
-//! expired ones (V7).
+//! Lists the whole folder periodically while the log is being stored, to detect lost objects and to
+//! delete expired ones (V7).
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::catalog::Catalog;
 use crate::store::folder::Folder;
 use crate::time::Time;
 
-/// Inspections within the time that is kept, and the limits of the pause between two.
+/// The number of inspections per retention period, and the limits of the pause between two.
 const INSPECTIONS: u32 = 8;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_hours(1));
 
@@ -34,12 +34,13 @@ impl<'a> Upkeep<'a> {
         Self { folder, keep, running: JoinSet::new(), began_at: None, problem: None }
     }
 
-    /// `date` is the cluster's. The state before `restorable`, if any, has been stored whole.
+    /// Starts an inspection if one is due. `date` is the cluster's time. The state before the slot
+    /// `restorable`, if any, has been stored completely.
     pub(super) fn start_if_due(&mut self, date: Time, restorable: Option<u64>) {
         let pause = (self.keep / INSPECTIONS).clamp(PAUSES.0, PAUSES.1);
         if self.running.is_empty() && self.began_at.is_none_or(|at| at.elapsed() >= pause) {
             self.began_at = Some(Instant::now());
-            // One clock that is ahead must not expire anything.
+            // A single clock that runs ahead must not expire anything.
             let now = date.min(Time::now());
             self.running.spawn(inspect(self.folder.clone(), now, self.keep, restorable));
         }

@@ -8,7 +8,8 @@ use super::Catalog;
 use crate::format::name::{BaseName, Name};
 use crate::time::Time;
 
-/// No upload of a base takes longer, because its node would end it.
+/// The age at which an incomplete base counts as abandoned. No upload takes longer, because its
+/// node would end it.
 const ABANDONED_AFTER: Duration = Duration::from_millis(2 * BACKUP_TIME_MAX.millis());
 
 impl Catalog {
@@ -16,7 +17,7 @@ impl Catalog {
     /// deletion leaves no base without its log.
     pub(crate) fn expired(&self, cutoff: Time, now: Time) -> Vec<Name> {
         let whole = Vec::from_iter(self.whole_bases());
-        // Whatever else goes, this base stays with all that follows it.
+        // This base is always kept, with everything that follows it.
         let oldest = whole.iter().rfind(|base| base.time <= cutoff).or(whole.first());
         let last_began = whole.iter().map(|base| base.began).max();
         let is_expired = |base: &BaseName| match whole.binary_search(base) {

@@ -1,4 +1,5 @@
-//! What the names in the folder of a cluster allow to restore. Nothing here does I/O.
+//! Determines from the object names in a cluster's folder what can be restored. This module does no
+//! I/O.
 
 mod expiry;
 
@@ -16,7 +17,7 @@ use crate::time::Time;
 pub(crate) struct Catalog {
     /// The parts of each base, by their numbers.
     bases: BTreeMap<BaseName, BTreeMap<u64, u64>>,
-    /// In ascending order.
+    /// The log segments with their lengths, in ascending order.
     segments: Vec<(Segment, u64)>,
     keyrings: BTreeMap<(u64, Time), u64>,
     /// The furthest state that was ever stored, even if it cannot be restored.
@@ -28,15 +29,15 @@ pub(crate) struct Catalog {
 /// A state of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
-    /// The first slot that it lacks.
+    /// The first slot that the state lacks.
     pub(crate) next_slot: u64,
-    /// The time of its last slot.
+    /// The time of the state's last slot.
     pub(crate) time: Time,
-    /// It was current at least until then.
+    /// The state was current at least until this time.
     pub(crate) until: Time,
 }
 
-/// Times of which each can be restored. Its JSON form is a public interface.
+/// A range of times that can all be restored. Its JSON form is a public interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Period {
     pub(crate) from: Time,
@@ -52,7 +53,7 @@ pub(crate) struct Plan {
     pub(crate) base: BaseName,
     /// The parts of the base, and then the segments.
     pub(crate) objects: Vec<Listed>,
-    /// Where the last of them ends. That may be beyond the state.
+    /// The position at which the last object ends, which may be beyond the requested state.
     pub(crate) end: Position,
 }
 
@@ -91,7 +92,8 @@ impl Catalog {
         catalog
     }
 
-    /// Stops counting on an object. It still proves that the cluster has come so far.
+    /// Excludes an object from all plans. The object still proves that the cluster has reached its
+    /// slot.
     pub(crate) fn distrust(&mut self, name: Name) {
         match name {
             Name::Base(base, _) => drop(self.bases.remove(&base)),
@@ -148,7 +150,7 @@ impl Catalog {
         self.furthest
     }
 
-    /// From the oldest to the furthest state, with all gaps.
+    /// The time range from the oldest to the furthest state, including all gaps.
     pub(crate) fn span(&self) -> Option<(Time, Time)> {
         self.earliest.zip(self.furthest.map(|furthest| furthest.until))
     }

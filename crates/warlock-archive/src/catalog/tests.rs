@@ -4,7 +4,7 @@ use super::*;
 
 const HOUR: u64 = 3_600_000_000;
 
-/// In these tests, the time of a slot is ten times its number.
+/// The time of the slot before `slot`. In these tests, the time of a slot is ten times its number.
 const fn time_before(slot: u64) -> Time {
     Time((slot - 1) * 10)
 }

@@ -28,18 +28,18 @@ const BUFFER_BYTES: usize = 256 * 1024;
 pub(super) struct State {
     cluster: String,
     cluster_id: String,
-    /// The time of its last slot.
+    /// The time of the state's last slot.
     time: Time,
-    /// It was current until then at least.
+    /// The state was current at least until this time.
     until: Time,
-    /// Its last slot.
+    /// The last slot of the state.
     applied: u64,
     digest: String,
-    /// `None` if they are in a backing Redis.
+    /// The number of keys; `None` if they are in a backing Redis.
     keys: Option<u64>,
-    /// The digests of the cluster that the replay has met.
+    /// The number of the cluster's digests that the replay has checked.
     digests_compared: u64,
-    /// The fingerprints of its built-in certificate authorities.
+    /// The fingerprints of the cluster's built-in certificate authorities.
     #[serde(skip)]
     pub(super) authorities: Vec<[u8; 32]>,
 }
@@ -128,7 +128,7 @@ fn write_backup(replayed: Replayed, file: &File, is_file: bool, output: Output) 
     if is_file { file.sync_all().map(|()| length) } else { Ok(length) }
 }
 
-/// Refuses a key file before the work, which may take long.
+/// Refuses an unusable path for the key file before the restore begins, which may take long.
 fn require_new(key_file: &Path, backup: &Path) -> Result<(), Failure> {
     if key_file.symlink_metadata().is_ok() || key_file == backup {
         let message = format!("{} exists, or is the name of the backup", key_file.display());

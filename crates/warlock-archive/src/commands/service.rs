@@ -24,7 +24,8 @@ const VARIABLES_FILE: &str = "archive.env";
 const DROP_IN: (&str, &str) =
     ("warlock-archive-folder.conf", "warlock-archive setup, for the folder of the archive");
 
-/// How long the service may fail before `setup` gives up, and the pause between two looks at it.
+/// How long the service may fail before `setup` gives up, and the pause between two checks of its
+/// status.
 const FAILING_MAX: Duration = Duration::from_secs(15);
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 

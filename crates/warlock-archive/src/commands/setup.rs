@@ -14,7 +14,7 @@ use crate::format::keys::{PrivateKeys, Sealing};
 use crate::store::Store;
 use crate::store::location::Location;
 
-/// A second run with the same arguments changes nothing but the saved variables.
+/// Runs `setup`. A second run with the same arguments changes nothing but the saved variables.
 pub(super) async fn setup(request: &Setup, output: Output) -> Result<(), Failure> {
     let (location, key_out) = (Location::parse(&request.run.store)?, request.key_out.as_deref());
     let (sealing, new_key) = match (key_out, &request.run.encrypt_to) {
@@ -76,7 +76,7 @@ pub(super) async fn setup(request: &Setup, output: Output) -> Result<(), Failure
     Ok(())
 }
 
-/// The key is on the disk before anything is encrypted to it.
+/// Creates the archive. A new key is written to disk before anything is encrypted to it.
 async fn make_archive(
     location: &Location,
     sealing: &Sealing,

@@ -13,7 +13,7 @@ use super::list::Summary;
 use crate::cli::Restore;
 use crate::restore::Restorer;
 
-/// Damaged objects that a failure names.
+/// The maximum number of damaged objects that a failure names.
 const NAMED_MAX: usize = 10;
 
 /// The JSON form of the result.
@@ -22,7 +22,7 @@ struct Verified {
     #[serde(flatten)]
     state: State,
     archive: Summary,
-    /// `None` if the cluster has no built-in CA.
+    /// Whether the archive has the key of the built-in CA; `None` if the cluster has no such CA.
     has_ca_key: Option<bool>,
 }
 

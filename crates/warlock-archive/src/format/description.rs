@@ -1,4 +1,5 @@
-//! The one object at the top of an archive. It is not encrypted, and a restore can do without it.
+//! The description: the only object at the top level of an archive. It is not encrypted, and a
+//! restore works without it.
 
 use serde::{Deserialize, Serialize};
 use warlock_admin::shared::Failure;
@@ -13,9 +14,10 @@ pub(crate) const DESCRIPTION_NAME: &str = "warlock-archive.json";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Description {
     format: u32,
-    /// Random. Archivers that find the same id take turns.
+    /// A random id. Archivers that find the same id take turns.
     pub(crate) id: String,
-    /// The recipient itself would let whoever can write to the store forge objects.
+    /// The hash of the public key. The key itself would let anyone who can write to the store forge
+    /// objects.
     recipient_sha256: Option<String>,
 }
 

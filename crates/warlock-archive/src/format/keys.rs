@@ -55,7 +55,7 @@ impl fmt::Debug for Recipient {
 }
 
 impl Sealing {
-    /// No error repeats the text, which may be the private key.
+    /// Parses a public key. No error repeats the text, which may be the private key.
     pub(crate) fn parse(recipient: &str) -> Result<Self, Failure> {
         let message = match Recipient::parse(&String::from_iter(recipient.split_whitespace())) {
             Some(recipient) => return Ok(Self::Encrypted(recipient)),

@@ -9,10 +9,12 @@ pub(crate) const LOG_FOLDER: &str = "log";
 pub(crate) const BASE_FOLDER: &str = "base";
 const KEYRING_FOLDER: &str = "keyring";
 
-/// Consecutive slots of the log. One without slots only extends the period of an idle cluster.
+/// Consecutive slots of the log. A segment without slots only extends the period of an idle
+/// cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Segment {
-    /// The first slot that it lacks. Names begin with this, so a listing can skip the older log.
+    /// The first slot after the segment. Names begin with this number, so a listing can skip the
+    /// older log.
     pub(crate) end: u64,
     pub(crate) first: u64,
     /// The time of the slot before `end`: the highest date so far.
@@ -21,12 +23,12 @@ pub(crate) struct Segment {
     pub(crate) until: Time,
 }
 
-/// One upload of a snapshot.
+/// The name of a base, which identifies one upload of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BaseName {
-    /// The first slot that it lacks.
+    /// The first slot that the base lacks.
     pub(crate) slot: u64,
-    /// The time of the slot before that.
+    /// The time of the last slot in the base.
     pub(crate) time: Time,
     /// When the upload began. The files of two nodes differ, so their parts must not mix.
     pub(crate) began: Time,
@@ -60,7 +62,7 @@ impl Name {
         (name.to_string() == path).then_some(name)
     }
 
-    /// Sorts after the segments that end before `slot`, and before all others.
+    /// A name that sorts after the segments that end before `slot`, and before all others.
     pub(crate) fn before_log_to(slot: u64) -> String {
         format!("{LOG_FOLDER}/{slot:020}")
     }

@@ -12,11 +12,11 @@ use super::{VERSION, too_new};
 const MAGIC: &[u8; 8] = b"WLKarchv";
 const AGE_MAGIC: &[u8] = b"age-encryption.org/";
 
-/// What an object says of itself. Each kind of object uses some of the fields.
+/// The metadata of an object. Each kind of object uses some of the fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Header {
-    /// The cluster's id and the object's name. An object that was moved here has another.
+    /// The cluster's id and the object's name. A mismatch reveals an object that was moved.
     pub(crate) path: String,
     /// Log: a slot, and the digest that a node reported for the state before it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -42,11 +42,11 @@ pub(crate) struct Content {
 /// Why an object was not read.
 #[derive(Debug)]
 pub(crate) enum ReadError {
-    /// It has been listed, and is gone.
+    /// The object was listed, but no longer exists.
     Missing,
-    /// It is damaged or foreign. The text completes "the object ...".
+    /// The object is damaged or foreign. The text completes "the object ...".
     Unusable(&'static str),
-    /// No other object would fare better.
+    /// The failure is not specific to this object, so reading another would fail too.
     Failed(Failure),
 }
 

@@ -1,4 +1,4 @@
-//! Finds the clusters in an archive, and chooses the one that a time means (V4).
+//! Finds the clusters in an archive, and chooses the one that was archived at a given time (V4).
 
 use warlock_admin::shared::{Failure, Output};
 use warlock_errors::ErrorCode;
@@ -51,7 +51,7 @@ pub(crate) async fn catalogs(
 }
 
 /// The only cluster that was archived around `at`, or else the nearest one. A gap in the archive of
-/// one cluster must not let a copy answer in its place.
+/// one cluster must not cause a copy of that cluster to be restored instead.
 pub(super) fn choose(
     mut all: Vec<(Folder, Catalog)>,
     at: Option<Time>,

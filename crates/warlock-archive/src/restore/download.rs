@@ -10,7 +10,8 @@ use crate::format::object::{Content, ReadError};
 use crate::limits::{DOWNLOAD_BYTES_MAX, DOWNLOADS_MAX};
 use crate::store::folder::{Folder, Listed};
 
-/// Downloads go on while the consumer is busy, within the limits of their number and bytes.
+/// Downloads the objects. Downloads continue while the consumer is busy, within the limits on their
+/// number and bytes.
 pub(super) fn download(
     folder: Folder,
     keys: Option<Arc<PrivateKeys>>,

@@ -29,7 +29,7 @@ use crate::store::folder::{Folder, Listed};
 use crate::store::location::{Location, Purpose};
 use crate::time::Time;
 
-/// Downloaded objects that wait for the replay.
+/// The maximum number of downloaded objects that wait for the replay.
 const QUEUED_MAX: usize = 2;
 
 /// The archive of one cluster, open for reading.
@@ -68,7 +68,7 @@ impl Restorer {
         Ok(Self { folder, catalog, keys, at, means, output, flaws, scratch: (scratch, None) })
     }
 
-    /// Replays the archive. In the place of an unusable object it takes others that give the same
+    /// Replays the archive. If an object is unusable, the replay uses others that give the same
     /// state, such as an earlier base.
     pub(crate) async fn replay(&mut self) -> Result<(Replayed, Plan), Failure> {
         if self.catalog.plan(self.at).is_none() {
@@ -153,7 +153,7 @@ impl Restorer {
     /// Records why an object that no state needs could not be read.
     fn note_unread(&mut self, name: Name, error: ReadError) -> Result<(), Failure> {
         match error {
-            // It has expired meanwhile.
+            // The object has expired in the meantime.
             ReadError::Missing => {}
             ReadError::Unusable(why) => self.distrust(name, why),
             ReadError::Failed(failure) => return Err(failure),

@@ -25,11 +25,11 @@ const MEMORY_FACTOR: u64 = 4;
 /// The limits of the memory for a replay on disk, in bytes.
 const CACHE_BYTES: (u64, u64) = (16 << 20, 1 << 30);
 
-/// Where the state may be kept.
+/// The resources that a replay may use.
 #[derive(Clone, Debug)]
 pub(super) struct Means {
     pub(super) memory_max: u64,
-    /// A replay in memory has been tried.
+    /// Whether to replay on disk, because the state has not fitted into memory.
     pub(super) is_on_disk: bool,
     pub(super) backend_program: Option<String>,
 }
@@ -42,15 +42,15 @@ pub(crate) struct Replayed {
     pub(crate) time: Time,
     /// How many digests of the cluster were equal to those of the replay.
     pub(crate) digests: u64,
-    /// The first segment with another digest, unless a later digest is equal again. Then it was the
-    /// node that was wrong for a moment.
+    /// The first segment whose digest differs from that of the replay. A later equal digest clears
+    /// the field, because then only the reporting node was wrong, and only for a moment.
     differs: Option<Segment>,
 }
 
 /// Why a replay has no result.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// The text completes "the object ...".
+    /// An object cannot be used. The text completes "the object ...".
     Unusable(Name, String),
     /// The state does not fit into memory.
     OutOfMemory,
@@ -65,7 +65,7 @@ struct Parts<'a> {
     objects: &'a mut Objects,
     length: u64,
     current: Bytes,
-    /// The parts that follow the current one.
+    /// The number of parts that follow the current one.
     left: u64,
     stop: &'a mut Option<Stop>,
 }
@@ -193,7 +193,7 @@ fn backend(
     server.map(Backend::Redis).map_err(|error| refusal(format!("--backend-program: {error}")))
 }
 
-/// Tells a flaw of the object `name` from what is wrong with this program or this machine.
+/// Distinguishes a flaw of the object `name` from a problem of this program or this machine.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are failures of the backend")]
 fn stop(name: Name, error: RecoveryError) -> Stop {
     let error = match error {

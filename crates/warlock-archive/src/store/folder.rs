@@ -1,4 +1,4 @@
-//! The folder of one cluster. Nothing here can name an object of another (V4).
+//! The folder of one cluster. This module cannot address an object of another cluster (V4).
 
 use std::fmt;
 
@@ -73,7 +73,7 @@ impl Folder {
         object::decode(stored.map_err(ReadError::Failed)?.ok_or(ReadError::Missing)?, &path, keys)
     }
 
-    /// All objects. `progress` gets their number so far.
+    /// Lists all objects. `progress` receives the number listed so far.
     pub(crate) async fn list(&self, progress: impl FnMut(u64)) -> Result<Vec<Listed>, Failure> {
         self.collect(self.store.client.list(Some(&self.cluster_id.as_str().into())), progress).await
     }
@@ -90,7 +90,7 @@ impl Folder {
         self.collect(listing, drop).await
     }
 
-    /// Foreign files are left out, so they are neither read nor deleted.
+    /// Collects a listing. Foreign files are left out, so they are neither read nor deleted.
     async fn collect(
         &self,
         mut listing: BoxStream<'static, object_store::Result<ObjectMeta>>,

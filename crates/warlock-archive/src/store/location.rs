@@ -19,7 +19,7 @@ use warlock_errors::ErrorCode;
 const RETRIES_MAX: usize = 8;
 const RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// Many downloads share one link, so only a silent one is given up.
+/// The timeouts of a download. Many downloads share one link, so only a stalled one is aborted.
 const DOWNLOAD_TIMEOUTS: [(ClientConfigKey, &str); 2] =
     [(ClientConfigKey::Timeout, "1h"), (ClientConfigKey::ReadTimeout, "30s")];
 
@@ -38,7 +38,7 @@ enum Kind {
     Folder(PathBuf),
 }
 
-/// What a client mostly does.
+/// The main use of a store client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Upload,
@@ -46,7 +46,7 @@ pub(crate) enum Purpose {
 }
 
 impl Location {
-    /// No error repeats the text, which may have a password.
+    /// Parses the URL of a store. No error repeats the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
         let invalid = |why| {
             Failure::new(ErrorCode::InvalidUsage, format!("the URL of the store {why}")).advise(
@@ -95,7 +95,8 @@ impl Location {
         .collect()
     }
 
-    /// Whether a variable has credentials. Otherwise the client asks the cloud's metadata service.
+    /// Whether a variable has credentials. Otherwise the client queries the cloud's metadata
+    /// service.
     pub(super) fn has_credentials(&self) -> bool {
         let is_secret = |name: &str| {
             ["KEY", "TOKEN", "CREDENTIALS", "ACCOUNT"].iter().any(|it| name.contains(it))

@@ -33,16 +33,16 @@ const NO_CREDENTIALS: &str = "No variable has credentials, and the machine has n
 pub(crate) struct Store {
     client: Arc<dyn ObjectStore>,
     pub(crate) location: Location,
-    /// What a directory must have while it is written to.
+    /// The description that a directory must have while this client writes to it.
     expected: Option<Description>,
 }
 
-/// What is at the top of an archive.
+/// The entries at the top level of an archive.
 #[derive(Debug)]
 pub(crate) struct Top {
     /// The ids of the clusters that have a folder.
     pub(crate) clusters: Vec<String>,
-    /// A name that no archive has.
+    /// The name of an entry that does not belong in an archive, if there is one.
     foreign: Option<String>,
 }
 
@@ -63,8 +63,8 @@ impl Store {
         }
     }
 
-    /// Like [`open`](Self::open), and creates the last directory of a folder. A missing parent is
-    /// more likely a volume that is not mounted.
+    /// Opens the store like [`open`](Self::open), and creates the last directory of a folder's
+    /// path. A missing parent is more likely a volume that is not mounted.
     pub(crate) fn create(location: Location) -> Result<Self, Failure> {
         if let Some(path) = location.directory().filter(|path| !path.exists()) {
             let sync = |()| fs::File::open(path.join(".."))?.sync_all();
@@ -102,8 +102,8 @@ impl Store {
         stored.map(|bytes| Description::decode(&bytes)).transpose()
     }
 
-    /// Lists the top. Call it after [`description`](Self::description): the library reports every
-    /// failure of a listing alike, and a store that has just answered is not out of reach.
+    /// Lists the top level. Call it after [`description`](Self::description): the library reports
+    /// every failure of a listing alike, and a store that has just answered is not out of reach.
     pub(crate) async fn top(&self) -> Result<Top, Failure> {
         let listed = self.limited("list", async {
             self.client.list_with_delimiter(None).await.map_err(|it| self.failure("list", &it))
@@ -153,13 +153,14 @@ impl Store {
         Ok(deleted.err().map(|error| self.failure("delete in", &error)))
     }
 
-    /// Stores an object. One that exists stays as it is (V3).
+    /// Stores an object. An existing object is not overwritten (V3).
     async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), Failure> {
         let (path, bytes) = (Path::from(path), Bytes::from(bytes));
         let put = |mode: PutMode| self.client.put_opts(&path, bytes.clone().into(), mode.into());
         self.limited("write to", async {
             let outcome = match put(PutMode::Create).await {
-                // Conditional writes are turned off. An object of this name has the same meaning.
+                // Conditional writes are turned off. An existing object with this name is
+                // equivalent, so overwriting it is safe.
                 Err(Error::NotImplemented { .. }) => put(PutMode::Overwrite).await,
                 outcome => outcome,
             };
@@ -171,7 +172,7 @@ impl Store {
         .await
     }
 
-    /// Reads an object, unless it is missing. One of more than `bytes_max` reads as empty.
+    /// Reads an object, unless it is missing. An object of more than `bytes_max` reads as empty.
     async fn get(&self, path: &str, bytes_max: u64) -> Result<Option<Bytes>, Failure> {
         let read = async {
             let found = self.client.get(&Path::from(path)).await?;
@@ -184,7 +185,7 @@ impl Store {
         }
     }
 
-    /// Gives a request up after a time. The library does that too, but not for a folder.
+    /// Applies a timeout to a request. The library has timeouts too, but not for a local folder.
     async fn limited<T>(
         &self,
         verb: &str,

@@ -98,7 +98,7 @@ impl Request {
     }
 }
 
-/// Whether `word` is this name, in any case.
+/// Whether an argument equals this name, ignoring case.
 fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }

@@ -302,7 +302,7 @@ impl Pool {
         Ok((Subscription::new(connection, place), reply))
     }
 
-    /// A place for one more request that waits, or for the stream of a session.
+    /// Reserves capacity for one more request that waits, or for the stream of a session.
     pub fn waiting_place(&self) -> Result<Place, Problem> {
         self.place_in(&self.links.waiting_places, "waits")
     }

@@ -76,7 +76,7 @@ pub(super) struct Connection {
     /// Its place in the journal, once it listens.
     hearing: Option<usize>,
     pub(super) is_cached: [bool; CACHED_KEYS],
-    /// The sessions whose streams it has requested.
+    /// The sessions whose streams the actor has requested.
     pub(super) watched: Vec<u64>,
 }
 
@@ -238,7 +238,7 @@ impl Actor {
         journal.begin(self.number, node, what, now_ns)
     }
 
-    /// Identifies its connection.
+    /// Identifies the actor's connection.
     pub(super) fn origin(&self) -> Origin {
         let node = self.connection.node.expect("only a connected actor sends and receives");
         Origin { actor: self.number, node, opened_ns: self.connection.opened_ns }

@@ -14,11 +14,12 @@ const FEATURE_VERSION: i64 = 7;
 /// Calls that may lack their reply at a time.
 const PENDING_MAX: usize = 6;
 
-/// Words end at spaces, so the script has none. Its own error must not look like one of the node.
+/// The script of a call. It has no spaces, because they separate arguments. Its own error must not
+/// look like one of the node.
 const SCRIPT: &str = "local\tn=redis.call('rpush',KEYS[1],ARGV[1])for\ti=1,ARGV[2]+0\tdo\tend\t\
                       return\tARGV[3]and\tredis.error_reply('CLUSTERDOWN\\32'..n)or\tn";
 
-/// One call, however often it is sent.
+/// A call, however often it is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
     pub(crate) serial: u64,
@@ -29,11 +30,11 @@ pub(crate) struct Call {
 /// What a caller sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallRequest {
-    /// Ask for the feature version.
+    /// Request the feature version.
     Hello,
     /// Open a session, at this time.
     Open(u64),
-    /// One attempt of a call, with its lowest serial.
+    /// An attempt of a call, with its lowest serial.
     Attempt(Call, u64),
     /// Raise the lowest serial by a renewal.
     Raise(u64),
@@ -75,7 +76,7 @@ pub(crate) struct CallExchange {
 /// The record of all callers of a run.
 #[derive(Debug, Default)]
 pub struct CallerLog {
-    /// In the order of the replies.
+    /// The exchanges, in the order of the replies.
     pub(crate) exchanges: Vec<CallExchange>,
 }
 
@@ -85,7 +86,7 @@ pub(super) struct Calling {
     session: Option<u64>,
     opened_ns: u64,
     lowest_sent: u64,
-    /// All calls of the session, by rising serial.
+    /// The calls of the session, by rising serial.
     calls: Vec<Call>,
     /// The calls that are neither decided nor given up.
     pending: Vec<Call>,

@@ -291,12 +291,12 @@ impl Session {
     }
 }
 
-/// Whether the request with this index asks for the string of its lock with the grant.
+/// Whether the request with this index requests the string of its lock with the grant.
 const fn reads_with_grant(request: usize) -> bool {
     request % 2 == 1
 }
 
-/// The words of the command with the index `sent`.
+/// The arguments of the command with the index `sent`.
 fn encode(command: Command, sent: usize, log: &HolderLog) -> String {
     let option = |name, value: Option<u64>| value.map_or_default(|it| format!(" {name} {it}"));
     let flag = |name, is_set: bool| if is_set { name } else { "" };

@@ -61,7 +61,7 @@ impl Role {
         [&[Self::Contender; 6][..], &[Self::Scripter], &[Self::Repeater; 2]].concat()
     }
 
-    /// Those that use the protocol of the lock libraries.
+    /// The roles that use the protocol of the lock libraries.
     #[must_use]
     pub fn of_sessions() -> Vec<Self> {
         [&[Self::Holder; 4][..], &[Self::Caller]].concat()

@@ -77,7 +77,7 @@ impl Client {
         self.shared.usual_ms.store(milliseconds, Ordering::Relaxed);
     }
 
-    /// The result is the first error, or else all replies as an array.
+    /// Repeats a batch of commands. The result is the first error, or else all replies as an array.
     pub(crate) async fn repeat_all(
         &self,
         batch: Batch<'_>,

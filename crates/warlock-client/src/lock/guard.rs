@@ -25,7 +25,7 @@ use crate::session::{End, Grant, GrantValues};
 pub struct Guard {
     pub(super) request: Request,
     pub(super) mode: Mode,
-    /// Whether it is for a job that runs once, whose success needs a commit.
+    /// Whether the guard is for a job that runs once, whose success needs a commit.
     pub(super) is_job: bool,
     token: Token,
     hold: Arc<Hold>,
@@ -33,7 +33,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// `requested` is when the wait began, by `clock::now`.
+    /// Creates the guard of a grant. `requested` is when the wait began, by `clock::now`.
     pub(super) fn new(
         lock: &Lock,
         mut request: Request,
@@ -63,7 +63,8 @@ impl Guard {
         self.release_as(None).await
     }
 
-    /// As [`release`](Self::release), with a reason of 1 to 1,024 bytes for the lock's history.
+    /// Releases the lock like [`release`](Self::release), with a reason of 1 to 1,024 bytes for the
+    /// lock's history.
     ///
     /// # Errors
     /// As for `release`; [`Error::Server`] for a reason of another length, which is left out.
@@ -71,8 +72,8 @@ impl Guard {
         self.release_as(Some(reason)).await
     }
 
-    /// For Warlock's own programs, which stop their work before the longest hold has passed.
-    /// Makes the guard lost, so that its release is `overdue` in the history.
+    /// Marks the guard as lost, so that the history shows its release as `overdue`. Only for
+    /// Warlock's own programs, which stop their work before the longest hold has passed.
     #[doc(hidden)]
     pub fn mark_overdue(&self) {
         self.hold.loss.get_or_init(|| (Loss::HeldTooLong, String::new()));
@@ -102,8 +103,8 @@ impl Guard {
         self.ending(Duration::ZERO).await
     }
 
-    /// As [`lost`](Self::lost), but already when no more than `margin` remains: for work that
-    /// takes time to stop. More than half of the TTL remains while renewals succeed.
+    /// Completes like [`lost`](Self::lost), but as soon as no more than `margin` remains. Use it
+    /// for work that takes time to stop. More than half of the TTL remains while renewals succeed.
     pub async fn ending(&self, margin: Duration) -> Loss {
         self.hold.ending(margin).await
     }
@@ -120,7 +121,7 @@ impl Guard {
     /// the log, and no earlier exactly-once call that has failed takes effect after it.
     ///
     /// # Errors
-    /// [`Error::Lost`] if it is not; else as for [`Client::query`].
+    /// [`Error::Lost`] if the lock is not held; else as for [`Client::query`].
     pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
         self.require_held()?;
         if self.client().is_read(command).await? {
@@ -129,8 +130,8 @@ impl Guard {
         self.conclude(self.client().call(&self.guarded_write(command)?).await).await
     }
 
-    /// As [`query`](Self::query), and repeated until its outcome is known, as by
-    /// [`Client::call_once`].
+    /// Executes a command like [`query`](Self::query), and repeats it until its outcome is known,
+    /// as [`Client::call_once`] does.
     ///
     /// # Errors
     /// [`Error::Lost`] if the lock is not held; else as for [`Client::query_once`].
@@ -145,10 +146,10 @@ impl Guard {
         self.conclude(reply).await
     }
 
-    /// Asks the cluster whether the lock is held.
+    /// Checks with the cluster that the lock is held.
     ///
     /// # Errors
-    /// [`Error::Lost`] if it is not; else as for [`Client::call`].
+    /// [`Error::Lost`] if the lock is not held; else as for [`Client::call`].
     pub async fn check(&self) -> Result<(), Error> {
         match self.client().repeat(&self.command("LOCK.CHECK")).await.result {
             Err(error) if error.code() == Some("FENCED") => Err(self.fenced().await),
@@ -181,7 +182,8 @@ impl Guard {
         &self.request.core.client
     }
 
-    /// After the longest hold, the cluster would still execute commands for a while.
+    /// Fails if the guard is lost. After the longest hold, the cluster itself would still execute
+    /// commands for a while.
     pub(super) fn require_held(&self) -> Result<(), Error> {
         self.hold.left().map(drop).map_err(Error::Lost)
     }
@@ -194,7 +196,7 @@ impl Guard {
         Error::Lost(self.hold.left().err().unwrap_or(Loss::Revoked))
     }
 
-    /// Waits until the stream has told all that has happened to the lock so far, if it can.
+    /// Waits until the stream has delivered all events of the lock so far, if it can.
     async fn await_events(&self) {
         if self.is_held() {
             let _unknown = self.request.core.synchronize(self.client().deadline()).await;
@@ -231,7 +233,7 @@ impl Guard {
         held.and(result)
     }
 
-    /// Precedes the request that ends the grant.
+    /// Tells the reporter that the holder is about to end the grant. Call it before the request.
     pub(super) fn expect_end(&self) {
         self.reporter.iter().for_each(Reporter::expect_end);
     }
@@ -241,7 +243,7 @@ impl Guard {
         Ok(self.command("LOCK.GUARD").append(command))
     }
 
-    /// The write may change any value that came with the grant.
+    /// Guards a write, and discards the values that came with the grant, which it may change.
     fn guarded_write(&self, command: &Command) -> Result<Command, Error> {
         self.request.status.send_modify(|status| status.values = GrantValues::default());
         self.guarded(command)

@@ -1,4 +1,4 @@
-//! For how long a grant may be relied on.
+//! Tracks how long a grant may be relied on.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::clock::{self, LOOK_EVERY};
 use crate::error::Loss;
 use crate::session::{Core, Status};
 
-/// One grant, as its session and the cluster's events report it.
+/// A grant, as its session and the cluster's events report it.
 pub(super) struct Hold {
     pub(super) core: Arc<Core>,
     pub(super) status: watch::Sender<Status>,

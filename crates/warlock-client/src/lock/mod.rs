@@ -23,7 +23,7 @@ use crate::error::{Error, Loss};
 use crate::limits::TIME_LIMIT_MAX;
 use crate::session::Session;
 
-/// How long a request that has given up looks for the holder.
+/// How long a request that has timed out may take to look up the holder.
 const OBSTACLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A lock that can be requested any number of times; from [`Session::lock`].
@@ -75,7 +75,8 @@ impl Lock {
         Self { mode: Mode::Permits(count), ..self }
     }
 
-    /// Also locks `name`. All names are granted together, under one token and without deadlock.
+    /// Adds `name` to the names to lock. All names are granted together, under one token and
+    /// without deadlock.
     pub fn also(mut self, name: impl AsRef<[u8]>) -> Self {
         self.others.push(name.as_ref().to_vec());
         self
@@ -116,9 +117,9 @@ impl Lock {
         Ok(self.acquire(Wait::UNLIMITED).await?.into_guard().expect("only a limit ends a wait"))
     }
 
-    /// As [`wait`](Self::wait), for at most `limit`, which includes connecting and outages. The
-    /// cluster enforces the limit too. `None`: the cluster has answered, and the lock was not free
-    /// in that time. Getting that answer may take a second more.
+    /// Waits like [`wait`](Self::wait), for at most `limit`, which includes connecting and outages.
+    /// The cluster enforces the limit too. `None`: the cluster has answered, and the lock was not
+    /// free in that time. Getting that answer may take a second more.
     ///
     /// # Errors
     /// [`Error::Connect`] or [`Error::Refused`] if the cluster has not answered in time. The
@@ -127,7 +128,7 @@ impl Lock {
         self.acquire(Wait::new(limit, self.session.client())).await.map(Turn::into_guard)
     }
 
-    /// As [`wait_for`](Self::wait_for), but giving up is an error that names the holder.
+    /// Waits like [`wait_for`](Self::wait_for), but a timeout is an error that names the holder.
     ///
     /// # Errors
     /// [`Error::Refused`] if the lock was not granted in that time. It may take a second more to
@@ -142,7 +143,7 @@ impl Lock {
         Err(Error::Refused(format!("the lock {name} was not free within {limit:?}{holder}")))
     }
 
-    /// The first name that is held, and the end of a message about that.
+    /// The first name that is held, and a description of its holder for an error message.
     async fn obstacle(&self) -> Option<(&Vec<u8>, String)> {
         for name in [&self.name].into_iter().chain(&self.others) {
             let lock = self.session.client().lock_info(name).await.ok()?;
@@ -195,7 +196,7 @@ impl Lock {
         Err(overdue)
     }
 
-    /// `LOCK.ACQUIRE`. With a `queue` time of zero, the request waits without a limit.
+    /// Builds `LOCK.ACQUIRE`. With a `queue` time of zero, the request waits without a limit.
     fn command(&self, request: &Request, queue: Option<Duration>) -> Command {
         let milliseconds =
             |time: Duration| u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);

@@ -21,7 +21,7 @@ struct Shared {
     hook: Hook,
     hold: Arc<Hold>,
     grant: LockEvent,
-    /// By `clock::now`.
+    /// The time of the grant, by `clock::now`.
     granted: Duration,
     is_ended: AtomicBool,
 }
@@ -50,7 +50,8 @@ impl Reporter {
         Self { shared, watcher: watcher.abort_handle() }
     }
 
-    /// The stream may report the holder's own release before its reply arrives.
+    /// Stops watching for a loss, because the stream may report the holder's own release before its
+    /// reply arrives.
     pub(super) fn expect_end(&self) {
         self.watcher.abort();
     }

@@ -1,4 +1,4 @@
-//! One lock request in one session, from before its first command until it is given up.
+//! A lock request in one session, from before its first command until it is cancelled or released.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub(super) struct Request {
     pub(super) token: Option<Token>,
     /// The command that releases that grant, once the guard is gone.
     pub(super) release: Option<Command>,
-    /// Whether the cluster has answered that it has nothing of this owner.
+    /// Whether the cluster has answered that this owner neither holds the lock nor waits for it.
     pub(super) is_settled: bool,
     /// Whether the grant is to bring the values of the lock's keys.
     pub(super) wants_values: bool,
@@ -149,7 +149,7 @@ impl Request {
                     let (grant, values) = read_grant(reply)?;
                     self.status.send_modify(|status| status.enter_grant(grant, values));
                 }
-                // The cluster takes a request for a late duplicate with `TRYAGAIN`.
+                // `TRYAGAIN` means that the cluster has mistaken the request for a late duplicate.
                 Err(error) if error.is_passing() || error.code() == Some("TRYAGAIN") => {
                     let pause = self.core.pause(&error);
                     if wait.is_over(Instant::now() + pause) {
@@ -192,7 +192,8 @@ impl Request {
         repeated.result.map_err(|error| self.core.note(error.or_loss()))
     }
 
-    /// Ends a wait. Only the answer tells a busy lock from a cluster that is unavailable.
+    /// Ends a wait. Only the cluster's answer distinguishes a busy lock from a cluster that is
+    /// unavailable.
     async fn cancel(&mut self) -> Result<Answer, Error> {
         let timeout = answer_timeout(&self.core.client);
         let client = self.core.client.with_node_timeout(timeout / 2);
@@ -238,7 +239,8 @@ async fn reach(time: Option<Instant>) {
     }
 }
 
-/// A request with `HOLD` or `READ` also gets the time of its grant, and the latter its values.
+/// Parses a grant. With `HOLD` or `READ` the reply includes the time of the grant, and with `READ`
+/// also the values.
 fn read_grant(reply: Value) -> Result<(Grant, GrantValues), Error> {
     let Value::Array(parts) = reply else {
         let grant = Grant { token: Token::from_value(reply)?, time: Duration::ZERO };

@@ -58,8 +58,8 @@ impl Guard {
         result
     }
 
-    /// As [`query_once`](Self::query_once), and releases the lock in the same step, which saves a
-    /// round trip unless the lock is shared.
+    /// Executes a command like [`query_once`](Self::query_once), and releases the lock in the same
+    /// step, which saves a round trip unless the lock is shared.
     ///
     /// # Errors
     /// As for `query_once`. The lock is released all the same, if necessary in the background.

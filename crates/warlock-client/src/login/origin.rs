@@ -56,8 +56,8 @@ impl Origin {
         state.reading.get_or_insert_with(begin).clone()
     }
 
-    /// A version that has lost its CA is not usable: it may be half written, and would trust other
-    /// servers.
+    /// Reads the files. A version that has lost its CA is ignored: it may be half written, and the
+    /// client would trust other servers.
     fn read(&self) {
         let latest = self.state().changed.as_ref().map_or(&self.given, |it| &it.0).clone();
         if let Ok(found) = self.given.read_again()

@@ -72,7 +72,7 @@ impl Tls {
         Ok(Self(Arc::new(config)))
     }
 
-    /// As [`new`](Self::new); `None` if the credentials do not turn TLS on.
+    /// Builds the settings with [`new`](Self::new); `None` if the credentials do not turn TLS on.
     pub(super) fn if_wanted(credentials: &Credentials) -> Result<Option<Self>, &'static str> {
         let Credentials { ca, certificate, key, .. } = credentials;
         let is_wanted = ca.is_some() || certificate.is_some() || key.is_some();

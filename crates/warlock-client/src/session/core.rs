@@ -1,4 +1,4 @@
-//! One session of the cluster, and the task that renews it.
+//! The state of one session in the cluster, and the task that renews it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -22,13 +22,15 @@ use crate::keeper::Keeper;
 use crate::names;
 use crate::reply::FromValue;
 
-/// A session is renewed after one part in this many of its TTL.
+/// A session is renewed after its TTL divided by this number.
 const RENEWAL_PARTS: u32 = 3;
 
-/// Another node is asked after one part in this many of the TTL, so that a renewal can try five.
+/// The client tries another node after the TTL divided by this number, so that a renewal can try
+/// five nodes.
 const NODE_TIMEOUT_PARTS: u32 = 8;
 
-/// How long a stray grant may take to turn out as one that was released before its event came.
+/// The delay before a stray grant is removed. The grant may turn out to have been released before
+/// its event arrived.
 const STRAY_DELAY: Duration = Duration::from_millis(100);
 
 /// The longest reason that the cluster accepts.
@@ -43,7 +45,7 @@ pub(crate) struct Core {
     /// The connection for lock requests while others wait. The cluster answers a request that only
     /// queues together with the next release, and the holder's reads must not wait behind it.
     queuer: Client,
-    /// Each request that waits in a queue has a clone.
+    /// Counts the requests that wait in a queue: each holds a clone.
     pub(crate) waiters: Arc<()>,
     /// The connection of the stream and the renewals. Only the keeper's thread uses it.
     renewer: Client,
@@ -120,7 +122,8 @@ impl Core {
         sent.saturating_add(log_time).saturating_sub(renewed)
     }
 
-    /// Has a renewal answered on the stream's connection. All earlier events have arrived by then.
+    /// Sends a renewal on the stream's connection, and waits for the reply. All earlier events have
+    /// arrived by then.
     pub(crate) async fn synchronize(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
         let core = Arc::clone(self);
         self.keeper.run(async move { core.renew(deadline).await }).await
@@ -135,7 +138,7 @@ impl Core {
     }
 
     /// The wait after a failed command. A denial or a refused certificate lasts until an operator
-    /// acts, so it is tried only a few times before the session ends.
+    /// intervenes, so it is tried only a few times before the session ends.
     pub(crate) fn pause(&self, error: &Error) -> Duration {
         let lasts = error.is_denied() || error.is_tls();
         if lasts { self.ttl / NODE_TIMEOUT_PARTS } else { self.client.options().backoff_min }
@@ -250,7 +253,7 @@ impl Core {
             let began = clock::now();
             match self.renew(self.client.deadline()).await {
                 Ok(()) => {
-                    // One slow renewal is a failover. Two in a row are distance.
+                    // One slow renewal indicates a failover. Two in a row indicate network latency.
                     let took = clock::now().saturating_sub(began);
                     let usual = (took.min(took_before) * 2).min(self.ttl / RENEWAL_PARTS);
                     let clients = [&self.renewer, &self.client, &self.queuer];
@@ -267,7 +270,7 @@ impl Core {
         }
     }
 
-    /// Gives up the requests that the cluster has executed after the application gave them up.
+    /// Withdraws the requests that the cluster has executed after the application abandoned them.
     async fn remove_strays(&self) {
         let requests = &self.stream.requests;
         loop {
@@ -281,7 +284,7 @@ impl Core {
         }
     }
 
-    /// An event does not tell the name of its lock.
+    /// Finds the strays with `SESSION.INFO`, because an event does not name its lock.
     async fn withdraw_strays(&self) -> Result<(), Error> {
         let info = Command::new("SESSION.INFO").arg(self.id.to_string());
         let info = SessionInfo::read(self.id, self.renewer.repeat(&info).await.result?)?;

@@ -1,4 +1,4 @@
-//! For how long a session may be relied on.
+//! Tracks how long a session may be relied on.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::error::Loss;
 pub(crate) struct Lease(watch::Sender<State>);
 
 struct State {
-    /// By `clock::now`; or why the session is over.
+    /// The end of the lease by `clock::now`, or the reason why the session is over.
     end: Result<Duration, Loss>,
     /// What has ended the lease, or would be to blame if it ran out now.
     cause: String,
@@ -23,7 +23,7 @@ impl Lease {
         Self(watch::Sender::new(State { end: Ok(end), cause: String::new() }))
     }
 
-    /// Enters a confirmed renewal, unless holders may already have been told of a loss.
+    /// Records a confirmed renewal, unless holders may already have been told of a loss.
     pub(super) fn extend(&self, end: Duration) {
         self.change(|state| {
             *state = State { end: state.end.map(|it| it.max(end)), cause: String::new() };
@@ -40,7 +40,7 @@ impl Lease {
     }
 
     pub(crate) fn remaining(&self) -> Result<Duration, Loss> {
-        // The clock is read while no renewal can be entered.
+        // The clock is read while no renewal can be recorded.
         self.0.borrow().remaining()
     }
 

@@ -57,7 +57,7 @@ impl Client {
         self.session_within(ttl, self.options().call_timeout).await
     }
 
-    /// As [`session`](Self::session), within `timeout`.
+    /// Opens a session like [`session`](Self::session), within `timeout`.
     ///
     /// # Errors
     /// As for `session`.
@@ -82,8 +82,8 @@ impl Session {
         self.close_with_reason(reason).await
     }
 
-    /// As [`close`](Self::close). The history shows the first 1,024 bytes of `reason` for each lock
-    /// that is still held.
+    /// Ends the session like [`close`](Self::close). The history shows the first 1,024 bytes of
+    /// `reason` for each lock that is still held.
     ///
     /// # Errors
     /// As for `close`.
@@ -104,18 +104,19 @@ impl Session {
         self.0.first.id
     }
 
-    /// How much longer it is certain to last without another renewal; zero when it is lost.
+    /// How much longer the session is certain to last without another renewal; zero when it is
+    /// lost.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         self.0.first.lease().remaining().unwrap_or_default()
     }
 
-    /// Completes when it is lost or closed. Safe to cancel.
+    /// Completes when the session is lost or closed. Safe to cancel.
     pub async fn lost(&self) -> Loss {
         self.0.first.lease().ending(Duration::ZERO).await
     }
 
-    /// For Warlock's own tests. Ends the task that renews the session, as a panic would.
+    /// Ends the task that renews the session, as a panic would. Only for Warlock's own tests.
     #[doc(hidden)]
     pub fn abort_renewals(&self) {
         self.0.current().task.get().into_iter().for_each(|task| task.abort());

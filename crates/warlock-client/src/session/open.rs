@@ -41,8 +41,8 @@ impl Client {
         Ok((id, opened.sent))
     }
 
-    /// Nothing of the caller's was executed, and a node that greets but opens no session lacks a
-    /// majority.
+    /// Turns a failure to open a session into a connection error. No command of the caller was
+    /// executed, and a node that accepts the connection but opens no session lacks a majority.
     pub(super) fn unavailable(&self, error: Error) -> Error {
         let (Error::Refused(reason) | Error::Unknown(reason)) = &error else { return error };
         let reason = format!("{NO_MAJORITY} no session could be opened: {reason}");

@@ -32,7 +32,7 @@ struct Table {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Grant {
     pub(crate) token: Token,
-    /// In log time. Zero in the reply to a request without a longest hold.
+    /// The time of the grant, in log time. Zero in the reply to a request without a longest hold.
     pub(crate) time: Duration,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Status {
     pub(crate) must_repeat: bool,
     /// The request has left the queue because another holder has done its job.
     pub(crate) is_done: bool,
-    /// The user lacks the right to release or to cancel it.
+    /// The user lacks the right to release or to cancel the request.
     pub(super) is_stuck: bool,
 }
 
@@ -92,7 +92,8 @@ impl Requests {
         status
     }
 
-    /// Forgets a request whose grant with the token `released` is over. Any other is a stray.
+    /// Forgets a request whose grant with the token `released` is over. A later grant of the
+    /// request becomes a stray.
     pub(crate) fn unregister(&self, owner: &str, released: Option<Token>) {
         let mut table = self.table();
         let grant = table.known.remove(owner).and_then(|status| status.borrow().grant());
@@ -109,7 +110,7 @@ impl Requests {
         }
     }
 
-    /// Another holder has done the job of a waiting request.
+    /// Records that another holder has done the job of a waiting request.
     pub(super) fn skipped(&self, owner: &str) {
         if let Some(status) = self.table().known.get(owner) {
             status.send_modify(|status| status.is_done = true);
@@ -117,7 +118,7 @@ impl Requests {
         self.ended(owner, None);
     }
 
-    /// A waiting request was withdrawn, or a grant has had this `end`.
+    /// Records that a waiting request was withdrawn, or that a grant has ended with `end`.
     pub(super) fn ended(&self, owner: &str, end: Option<End>) {
         let mut table = self.table();
         table.strays.remove(owner);
@@ -129,7 +130,8 @@ impl Requests {
         }
     }
 
-    /// Enters the start of a stream: all requests, when `last` was the latest token of the cluster.
+    /// Applies the snapshot that starts a stream: all requests at the time when `last` was the
+    /// latest token of the cluster.
     pub(super) fn snapshot(&self, last: Token, listed: &HashMap<String, Option<Grant>>) {
         let mut table = self.table();
         for (owner, status) in &table.known {
@@ -195,7 +197,7 @@ impl Status {
         self.ended.as_ref().filter(|end| end.token >= token)
     }
 
-    /// The grant that holds, for all that is known.
+    /// The grant that is in force, as far as the client knows.
     pub(crate) fn grant(&self) -> Option<Grant> {
         self.granted.filter(|grant| self.end(grant.token).is_none())
     }

@@ -15,17 +15,17 @@ use crate::error::{Error, Loss};
 use crate::reply::{Fields, FromValue, mismatch};
 use crate::subscriber::Subscriber;
 
-/// The elements of every event. A grant may have its values behind them.
+/// The number of elements in every event. The values of a grant may follow them.
 const EVENT_PARTS: usize = 9;
 
-/// What the cluster has told about a session.
+/// What the cluster has reported about a session.
 pub(crate) struct Stream {
     id: SessionId,
     pub(crate) lease: Lease,
     pub(crate) requests: Requests,
     /// Notified when the stream must begin again.
     pub(super) broken: Notify,
-    /// Whether the stream must also report the grants that are told in a reply.
+    /// Whether the stream must also report the grants that a reply has announced.
     needs_all: AtomicBool,
 }
 
@@ -93,7 +93,7 @@ impl Subscriber for Stream {
             self.broken.notify_one();
         }
         match reply.map_err(Error::or_loss) {
-            // The renewal behind this gets the same error.
+            // The renewal that follows gets the same error.
             Err(Error::Lost(Loss::Ended)) => Ok(()),
             reply => self.read_snapshot(reply?),
         }

@@ -214,7 +214,8 @@ impl Watch {
         Ok(events)
     }
 
-    /// A feed omits a long string, and an entry does not tell it from a key of another type.
+    /// Reads the strings that the feed has omitted for their length. An entry does not distinguish
+    /// such a string from a key of another type.
     async fn read_omitted_values(
         &self,
         own: &Client,

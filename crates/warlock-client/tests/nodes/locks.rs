@@ -9,7 +9,7 @@ use warlock_client::{Command, Error, Loss, Token};
 
 use crate::node::{Act, Node, PATIENCE, client, reply};
 
-/// So long that no renewal is due during a test.
+/// A TTL so long that no renewal is due during a test.
 pub(crate) const TTL: Duration = SESSION_TTL_MAX;
 
 /// The reply to `SESSION.INFO` after a grant to the first owner.

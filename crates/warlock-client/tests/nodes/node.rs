@@ -96,7 +96,7 @@ impl Node {
         requests.iter().filter(|it| it.join(&b' ') == request.as_bytes()).count()
     }
 
-    /// Waits for a request that begins with these words.
+    /// Waits for a request that begins with this text.
     pub(crate) async fn await_request(&self, wanted: &str) {
         let seen = timeout(PATIENCE, async {
             while !self.requests().iter().any(|request| request.starts_with(wanted)) {

@@ -94,7 +94,7 @@ impl UsersChange {
 const _: () = assert!(Act::CHANGES_MAX * size_of::<Change>() <= 4 << 20, "the limit of wincode");
 
 impl Act {
-    /// The most changes that an act can be relied on to encode.
+    /// The most changes that an `Act` can be relied on to encode.
     pub const CHANGES_MAX: usize = 25_000;
 
     /// An act of a node itself.

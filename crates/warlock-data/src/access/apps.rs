@@ -11,12 +11,12 @@ use super::{Account, UsersChange, UsersDraft};
 /// The name of the user that keeps the former hosts. It is always off.
 pub const FORMER_HOSTS: &str = "app-former-hosts";
 
-/// How the user of an app, its keys and its locks begin.
+/// The prefix of the names of an app's user, keys and locks.
 pub const APP_PREFIX: &str = "app:";
 const HOST_RULE: &str = "%R~app-host:";
 
 impl Account {
-    /// What the keys and locks of its app begin with, if it is the user of one.
+    /// The prefix of the keys and locks of the account's app, if the account is the user of an app.
     #[must_use]
     pub fn app_prefix(&self) -> Option<String> {
         let is_app = self.name().starts_with(APP_PREFIX) && !self.app_hosts().is_empty();

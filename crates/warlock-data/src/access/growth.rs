@@ -26,7 +26,8 @@ fn set(name: String, rules: &str) -> UsersChange {
     UsersChange::Set { name, rules: rules.split(' ').map(Vec::from).collect() }
 }
 
-/// Plans and applies one act, as a node and the state machine do for an edited users file.
+/// Plans and applies one administrative change, as a node and the state machine do for an edited
+/// users file.
 fn edit(users: &mut Users, changes: impl Iterator<Item = UsersChange>) {
     let (mut draft, mut hosts) = (UsersDraft::of(users), HostKeeper::default());
     for mut change in changes {

@@ -1,4 +1,4 @@
-//! Finds the elements of a list by a hash, so that an act with many changes scans the list once.
+//! Finds the elements of a list by a hash, so that a batch of many changes scans the list once.
 
 use hashbrown::HashTable;
 

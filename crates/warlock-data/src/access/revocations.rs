@@ -20,7 +20,8 @@ use crate::base::limits::{REVOCATIONS_KEPT, REVOCATIONS_MAX};
 /// The key of the [`Revocations`] in their hidden database.
 pub const REVOCATIONS: &[u8] = b"REVOCATIONS";
 
-/// For each name, the Unix time in seconds before which its certificates are void.
+/// The certificate revocations: for each name, the Unix time in seconds before which its
+/// certificates are void.
 #[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
 pub struct Revocations {
     /// The digest of each name and its time, ordered by the digest. Two names with one digest
@@ -31,8 +32,9 @@ pub struct Revocations {
 }
 
 impl Revocations {
-    /// The value after an act at the Unix time `date_s`, unless that is the same. The act has made
-    /// the `users` from the `earlier` ones, and has `named` further revocations.
+    /// The revocations after an administrative change at the Unix time `date_s`, or `None` if they
+    /// stay the same. The change has turned the `earlier` users into `users`, and has `named`
+    /// further revocations.
     #[must_use]
     pub fn after(
         &self,

@@ -76,7 +76,7 @@ impl Default for Users {
 }
 
 impl Users {
-    /// Applies a change, and returns the integer to reply in place of `OK`, if there is one. This
+    /// Applies a change, and returns the integer to reply instead of `OK`, if there is one. This
     /// takes time for each user, so apply several changes to one [`UsersDraft`].
     ///
     /// # Errors

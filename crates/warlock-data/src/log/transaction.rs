@@ -33,7 +33,7 @@ impl Transaction {
         self.push_words(db, &[name.as_bytes(), key]);
     }
 
-    /// Adds the command with these words, to be executed in database `db`.
+    /// Adds the command with this name and these arguments, to be executed in database `db`.
     pub fn push_words(&mut self, db: u8, words: &[&[u8]]) {
         entry::encode(Head::command(db), words.iter().copied(), &mut self.commands);
         self.count += 1;

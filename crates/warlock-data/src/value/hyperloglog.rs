@@ -1,8 +1,8 @@
-//! HyperLogLogs: about how many different elements there were, in 12 KB at most.
+//! HyperLogLogs: estimates of the number of distinct elements, in at most 12 KB.
 //!
-//! They are strings, laid out as those of Redis, so that they move between the two. An element is
-//! hashed; 14 bits choose one of 16,384 registers, which keeps the longest run of zeros that the
-//! others began with.
+//! A HyperLogLog is a string with the same layout as in Redis, so it can move between the two. An
+//! element is hashed; 14 bits choose one of 16,384 registers, which keeps the longest run of zeros
+//! that the remaining bits have begun with.
 
 pub mod recent;
 
@@ -20,7 +20,7 @@ impl Default for Registers {
 }
 
 impl Registers {
-    /// Takes an element into account; returns whether that changed anything.
+    /// Adds an element, and returns whether a register has changed.
     pub fn add(&mut self, element: &[u8]) -> bool {
         let (index, run) = place_of(element);
         let is_longer = run > self.0[index];
@@ -28,7 +28,7 @@ impl Registers {
         is_longer
     }
 
-    /// `None` if the other one is malformed.
+    /// Merges another HyperLogLog into this one. Returns `None` if the other one is malformed.
     pub fn merge(&mut self, other: Encoded<'_>) -> Option<()> {
         let raise = |(own, other): (&mut u8, u8)| *own = other.max(*own);
         match other {
@@ -46,13 +46,14 @@ impl Registers {
         }
     }
 
-    /// About how many different elements were added.
+    /// Estimates the number of distinct elements that were added.
     #[must_use]
     pub fn count(&self) -> u64 {
         estimate(histogram_of(self.0.as_chunks().0.iter().copied()))
     }
 
-    /// As Redis lays it out: by runs of equal registers as long as that is short.
+    /// Encodes the registers as Redis does: in the sparse run-length encoding while that is short
+    /// enough, and otherwise in the dense one.
     pub fn to_bytes(&self) -> Vec<u8> {
         let sparse = pack_sparse(runs_of(&self.0));
         let encoding = if sparse.is_some() { SPARSE } else { DENSE };
@@ -79,7 +80,7 @@ impl<'a> Encoded<'a> {
         }
     }
 
-    /// `None` if the body is malformed.
+    /// Estimates the number of distinct elements. Returns `None` if the body is malformed.
     pub fn count(self) -> Option<u64> {
         let mut histogram = [0; RUNS];
         match self {
@@ -109,7 +110,7 @@ impl<'a> Encoded<'a> {
 
 /// How many registers have each value.
 fn histogram_of(groups: impl Iterator<Item = [u8; 4]>) -> [usize; RUNS] {
-    // Neighbours are often equal, and would wait for each other in one table.
+    // Neighbouring registers are often equal, so their increments would stall in a single table.
     let mut tables = [[0_u16; RUNS]; 4];
     for group in groups {
         for (table, run) in tables.iter_mut().zip(group) {
@@ -120,7 +121,7 @@ fn histogram_of(groups: impl Iterator<Item = [u8; 4]>) -> [usize; RUNS] {
     std::array::from_fn(|run| tables.iter().map(|table| usize::from(table[run])).sum())
 }
 
-/// The register of an element, and the run that it gives that.
+/// The index of an element's register, and the run length that the element gives it.
 pub fn place_of(element: &[u8]) -> (usize, u8) {
     let hash = murmur(element);
     let index = usize::try_from(hash & (REGISTERS as u64 - 1)).expect("14 bits");
@@ -129,7 +130,7 @@ pub fn place_of(element: &[u8]) -> (usize, u8) {
     (index, u8::try_from(rest.trailing_zeros() + 1).expect("at most 51"))
 }
 
-/// About how many different elements were added, by the estimator of Otmar Ertl.
+/// Estimates the number of distinct elements with the estimator of Otmar Ertl.
 fn estimate(histogram: [usize; RUNS]) -> u64 {
     let histogram = histogram.map(|count| count as f64);
     let registers = REGISTERS as f64;
@@ -145,14 +146,15 @@ fn estimate(histogram: [usize; RUNS]) -> u64 {
     estimate
 }
 
-/// Six bits for each register, the lowest first, so that three bytes hold a group of four.
+/// Unpacks a dense body. It has six bits for each register, the lowest first, so that three bytes
+/// hold a group of four.
 fn dense_groups(body: &[u8]) -> impl Iterator<Item = [u8; 4]> {
     body.as_chunks::<3>().0.iter().map(|&[low, middle, high]| {
         [low, low >> 6 | middle << 2, middle >> 4 | high << 4, high >> 2].map(|it| it & RUN_MAX)
     })
 }
 
-/// Two groups at once: halves, quarters and eighths move apart.
+/// Unpacks two groups at once, by shifting apart halves, then quarters, then eighths.
 const fn unpack_eight(&[a, b, c, d, e, f]: &[u8; 6]) -> [u8; 8] {
     let bits = u64::from_le_bytes([a, b, c, 0, d, e, f, 0]);
     let bits = bits & 0x0000_0fff_0000_0fff | bits << 4 & 0x0fff_0000_0fff_0000;
@@ -203,7 +205,8 @@ fn raise_sparse(body: Cow<'_, [u8]>, (index, run): (usize, u8)) -> Option<Cow<'_
     (body.len() <= SPARSE_LENGTH_MAX).then(|| body.into())
 }
 
-/// Shows the offset, the value and the registers of each run. `None` unless they are all registers.
+/// Calls `see` with the offset, the value and the registers of each run. Returns `None` unless the
+/// runs cover exactly all registers.
 ///
 /// ```text
 /// 00llllll             l + 1 registers that are 0
@@ -232,7 +235,8 @@ fn runs_of(registers: &[u8]) -> impl Iterator<Item = (u8, usize)> {
     registers.chunk_by(|one, two| one == two).map(|run| (run[0], run.len()))
 }
 
-/// `None` if a value is too high for it, or the body too long.
+/// Encodes runs as a sparse body. Returns `None` if a value is too high for that encoding, or the
+/// body is too long.
 fn pack_sparse(runs: impl Iterator<Item = (u8, usize)>) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     for (value, mut length) in runs {
@@ -287,7 +291,7 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// `MurmurHash64A`, by which Redis places elements.
+/// `MurmurHash64A`, with which Redis hashes elements.
 fn murmur(element: &[u8]) -> u64 {
     const FACTOR: u64 = 0xc6a4_a793_5bd1_e995;
     const SEED: u64 = 0xadc8_3b19;
@@ -315,18 +319,18 @@ const RUN_MAX: u8 = (1 << RUN_BITS) - 1;
 const ALPHA: f64 = 0.721_347_520_444_481_7;
 
 const MAGIC: &[u8] = b"HYLL";
-/// With the encoding and the cached count.
+/// The length of the header in bytes, including the encoding and the cached count.
 pub const HEADER: usize = 16;
-/// In the last byte of the header.
+/// The flag in the last byte of the header that marks the cached count as stale.
 pub const COUNT_IS_OLD: u8 = 1 << 7;
 /// A sparse value whose registers are all 0.
 pub const EMPTY: &[u8] = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80\x7f\xff";
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 const DENSE_LENGTH: usize = REGISTERS * RUN_BITS / 8;
-/// Bytes of the longest sparse one, as in Redis.
+/// The maximum length of a sparse body in bytes, as in Redis.
 const SPARSE_LENGTH_MAX: usize = 3000 - HEADER;
-/// For more elements it is cheaper to unpack a sparse one.
+/// The most elements that are added directly to a sparse body. For more, unpacking it is cheaper.
 const SPARSE_EDITS_MAX: usize = 4;
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ pub struct SessionEvent {
     by: Option<Text>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<Text>,
-    /// Each key that comes with a grant, and then its value.
+    /// The keys that come with a grant, each followed by its value.
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<Vec<Option<Text>>>,
 }
@@ -218,7 +218,7 @@ fn is_of_other_kind(push: &Reply) -> bool {
     push.as_array().and_then(<[_]>::first).is_some_and(|it| it.as_str() != Some("session"))
 }
 
-/// The node sends 0 for an absent number.
+/// The number in a reply, unless it is 0. The node sends 0 for an absent number.
 fn nonzero(reply: &Reply) -> Option<i64> {
     reply.as_integer().filter(|it| *it != 0)
 }

@@ -52,7 +52,7 @@ struct Once {
 struct Answer {
     /// The reply to the command, or to `EXEC`.
     reply: Reply,
-    /// For a transaction, the replies to `MULTI` and to each command that it queues.
+    /// The replies to `MULTI` and to each queued command, for a transaction.
     queued: Vec<Reply>,
 }
 

@@ -1,6 +1,7 @@
-//! Counts what the visitors of apps hold beside keys, and ends it with its app (T10).
+//! Counts the state other than keys that the visitors of apps hold, and removes it together with
+//! its app (T10).
 //!
-//! Anybody can act as the user of an app, so its quota must bound all that this user can create.
+//! Anybody can log in as the user of an app, so its quota must bound all that this user can create.
 //! Each feature charges its own changes. This module counts everything anew when a quota gains or
 //! loses an app, which includes an upgrade and the installation of a snapshot.
 
@@ -34,7 +35,7 @@ pub(super) fn users_by_quota(keyspace: &Keyspace, quotas: &Quotas) -> Vec<Vec<Us
     users
 }
 
-/// What the apps of each quota hold. It reads the hidden records.
+/// Counts what the apps of each quota hold, by reading the hidden records.
 pub(super) fn count(keyspace: &Keyspace, quotas: &Quotas) -> Vec<AppUsage> {
     let mut usages = vec![AppUsage::default(); quotas.all().len()];
     if !quotas.has_apps() {
@@ -67,8 +68,8 @@ pub(super) fn count(keyspace: &Keyspace, quotas: &Quotas) -> Vec<AppUsage> {
     usages
 }
 
-/// Ends what the apps hold whose users were among those `before` and are deleted now. Their waits
-/// and subscriptions have ended with their rights.
+/// Removes the state of the apps whose users existed `before` and are now deleted. Their waits and
+/// subscriptions have ended with their rights.
 pub fn end_removed(keyspace: &mut Keyspace, before: &Access) {
     let users = &keyspace.state.access.users;
     let deleted = before.users.iter().filter(|it| users.numbered(it.number()).is_none());
@@ -102,7 +103,8 @@ fn remove_object_records(keyspace: &mut Keyspace, prefixes: &[String]) {
     }
 }
 
-/// Shows the name and the size of each hidden record of a shared object, due or not.
+/// Calls `visit` with the name and the size of each hidden record of a shared object, expired or
+/// not.
 fn visit_object_records(keyspace: &Keyspace, mut visit: impl FnMut(&[u8], u64)) {
     let mut scope = keyspace.view(PARTS);
     scope.lock_all().expect("the applier waits for any lock");

@@ -37,7 +37,7 @@ pub fn record(keyspace: &mut Keyspace, content: &[u8]) {
 }
 
 /// Stores the size if it has changed. Measures the backing Redis if writes may soon have to wait
-/// for that, or if the commands of the batch may have made room.
+/// for that, or if the commands of the batch may have freed memory.
 pub fn end_batch(keyspace: &mut Keyspace, has_commands: bool) {
     let Some(size) = keyspace.state.redis_size else { return };
     let growth = [size.growth.bytes, size.growth.copies].map(u64::to_le_bytes).concat();

@@ -80,7 +80,7 @@ pub fn admit(scope: &mut Scope<'_>, need: Need, threshold: Threshold) -> Result<
     }
 }
 
-/// Refuses a command for lack of room, with the [consequence](OnOutOfMemory) that this has for its
+/// Refuses a command for lack of space, with the [consequence](OnOutOfMemory) that this has for its
 /// transaction or script. Every such refusal has to pass here.
 #[cold]
 pub fn refuse<T: AsRef<str>>(scope: &mut Scope<'_>, error: T) -> Result<(), T> {
@@ -96,7 +96,8 @@ pub fn refuse<T: AsRef<str>>(scope: &mut Scope<'_>, error: T) -> Result<(), T> {
     Err(error)
 }
 
-/// From here on, the running transaction or script cannot lose a single command for lack of room.
+/// Ensures that from here on, no single command of the running transaction or script is refused for
+/// lack of space.
 #[inline]
 pub fn keep_whole(scope: &mut Scope<'_>) {
     let shared = scope.shared;

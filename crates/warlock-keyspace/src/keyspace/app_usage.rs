@@ -1,4 +1,4 @@
-//! What the visitors of an app hold beside keys (T10).
+//! The state other than keys that the visitors of an app hold (T10).
 //!
 //! The sums are derived from the hidden records, and are rebuilt after a snapshot is installed.
 //! They decide results, so a step that is undone takes its charges back too.
@@ -12,7 +12,7 @@ use super::records::{OBJECT_CLIENTS_PREFIX, OBJECT_HISTORY_PREFIX};
 /// A kind of state that the quota of an app counts beside keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
-    /// Claims, granted or waiting.
+    /// Lock requests, granted or waiting.
     Locks,
     /// Sessions, without their keys, locks and replies.
     Sessions,

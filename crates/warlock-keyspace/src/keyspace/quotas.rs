@@ -49,7 +49,7 @@ pub struct Quota {
     /// The use before the current entry; 0 until all keys are counted.
     #[wincode(skip(default_val = 0))]
     settled_bytes: u64,
-    /// The users of the apps whose prefixes it covers.
+    /// The users of the apps whose prefixes the quota covers.
     #[wincode(skip)]
     pub(crate) app_users: Vec<User>,
     /// What those apps hold beside keys.
@@ -66,7 +66,7 @@ pub struct QuotaUse {
     pub max_bytes: u64,
     /// The accounted size of the keys that are counted, and of all in `app_usage`.
     pub used_bytes: u64,
-    /// What apps hold beside keys, if it is the quota of any.
+    /// What apps hold beside keys, if the quota covers any app.
     pub app_usage: Option<AppUsage>,
     /// All keys are counted, so the quota is enforced.
     pub is_counted: bool,
@@ -228,7 +228,7 @@ impl Quotas {
         found.ok().map(|at| self.app_users[at].1)
     }
 
-    /// Whether any is the quota of an app.
+    /// Whether any quota covers an app.
     #[inline]
     pub const fn has_apps(&self) -> bool {
         !self.app_users.is_empty()
@@ -276,25 +276,26 @@ impl Quota {
         Self { prefix, max_bytes, counted_to, sums, settled_bytes: 0, app_users, app_usage }
     }
 
-    /// Whether it covers the prefix of an app.
+    /// Whether the quota covers the prefix of an app.
     pub const fn is_of_app(&self) -> bool {
         !self.app_users.is_empty()
     }
 
-    /// Whether its apps may add so many bytes of locks, sessions, waits or subscriptions. These
-    /// have a reserve, so that a page can still connect and delete when keys have filled the quota.
+    /// Whether the quota's apps may add this many bytes of locks, sessions, waits or subscriptions.
+    /// These have a reserve, so that a page can still connect and delete when keys have filled the
+    /// quota.
     pub(crate) fn admits_for_app(&self, bytes: u64) -> bool {
         !self.is_counted()
             || self.used_bytes() + bytes <= self.max_bytes
             || self.app_usage.reserved() + bytes <= self.max_bytes / APP_RESERVE_SHARE
     }
 
-    /// The bytes that its apps may have of each resource that can be dropped at any time.
+    /// The bytes that the quota's apps may have of each resource that can be dropped at any time.
     pub(crate) const fn cache_bytes_max(&self) -> u64 {
         self.max_bytes / APP_CACHE_SHARE
     }
 
-    /// By how many bytes such a resource would exceed that with `added` more.
+    /// The bytes by which a resource would exceed `cache_bytes_max` with `added` more.
     pub(crate) fn cache_excess(&self, resource: Resource, added: u64) -> u64 {
         (self.app_usage[resource] + added).saturating_sub(self.cache_bytes_max())
     }
@@ -368,8 +369,8 @@ impl QuotaUse {
     }
 }
 
-/// A prefix as it is if it is printable UTF-8, and otherwise with escapes. This is for replies,
-/// which must never change.
+/// Shows a prefix unchanged if it is printable UTF-8, and otherwise with escapes. This is for
+/// replies, which must never change.
 pub(crate) fn shown_prefix(prefix: &[u8]) -> String {
     match str::from_utf8(prefix) {
         Ok(text) if !text.contains(char::is_control) => text.to_owned(),

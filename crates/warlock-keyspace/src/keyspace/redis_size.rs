@@ -7,7 +7,8 @@
 use warlock_data::base::limits::TRANSACTION_EXCESS_BYTES;
 use warlock_data::storage::redis::Growth;
 
-/// A measurement replaces the recorded one if they differ by one part in so many of the limit.
+/// A measurement replaces the recorded one if they differ by more than the limit divided by this
+/// number.
 const DRIFT_SHARE: u64 = 32;
 
 /// The size of the master's backing Redis at one point of the log.
@@ -19,7 +20,7 @@ pub struct Measurement {
 }
 
 impl Measurement {
-    /// The content of its directive.
+    /// Encodes the measurement as the content of a `SIZE` directive.
     pub fn encode(self) -> Vec<u8> {
         [self.bytes, self.growth.bytes, self.growth.copies].map(u64::to_le_bytes).concat()
     }

@@ -45,9 +45,10 @@ fn eighths(count: u64, memory_max: u64) -> u64 {
 pub enum Scarcity {
     /// Disk space, or before feature version 4 either that or memory.
     DiskOrMemory = 1,
-    /// Only memory. The cause may be a node's machine, which the state cannot see.
+    /// Memory alone. The cause may be a node's machine, which the state cannot see.
     Memory = 2,
-    /// Only memory, because the data has reached its limit. It ends when the data is below that.
+    /// Memory alone, because the data has reached its limit. The shortage ends when the data is
+    /// below the limit.
     MemoryLimit = 3,
 }
 

@@ -135,7 +135,7 @@ pub struct Security {
     pub placement: RwLock<Arc<Placement>>,
     pub declarations: RwLock<Arc<Declarations>>,
     pub passes: RwLock<Passes>,
-    /// No part of the state.
+    /// The latest refusals of administrative changes. They are not part of the replicated state.
     pub refused_acts: RefusedActs,
 }
 

@@ -103,10 +103,10 @@ pub struct Locking {
     pub work: u64,
 }
 
-/// What becomes of a transaction or script if one of its commands has no room.
+/// What becomes of a transaction or script if one of its commands is refused for lack of space.
 #[derive(Debug, PartialEq, Eq)]
 pub enum OnOutOfMemory {
-    /// Only that command is refused.
+    /// The command alone is refused.
     RefuseCommand,
     /// The whole request is undone.
     RefuseRequest,
@@ -142,13 +142,13 @@ pub struct Undo {
     pub subscriptions: Vec<Subscription>,
     /// A script has added to a full quota, because it had begun to write.
     pub exceeds_quota: bool,
-    /// What takes back each charge to the quota of an app.
+    /// The charges that undo each charge to the quota of an app.
     pub(crate) app_charges: Vec<Charge>,
     /// The error with which the quota of an app has refused a command. That refuses them all.
     pub app_refusal: Option<String>,
-    /// What follows if a command has no room.
+    /// What follows if a command is refused for lack of space.
     pub on_out_of_memory: OnOutOfMemory,
-    /// Whether a single command was refused for lack of room.
+    /// Whether a single command was refused for lack of space.
     pub has_refused_command: bool,
     /// The feeds that there were.
     pub feeds: Option<Arc<FeedIndex>>,
@@ -218,7 +218,8 @@ impl State {
         }
     }
 
-    /// Refuses such a user a lock, session, wait or subscription for which its quota has no room.
+    /// Refuses such a user a lock, session, wait or subscription for which its quota has no free
+    /// space.
     #[inline(always)]
     pub fn admit_app(&mut self, user: User, bytes: impl FnOnce() -> u64) -> Result<(), String> {
         if self.quotas.has_apps()
@@ -272,7 +273,7 @@ impl State {
         [most, Self::overfull_bytes(most)].into_iter().find(|threshold| bytes < *threshold)
     }
 
-    /// By how much the data may grow until more commands are refused.
+    /// The bytes by which the data may grow until more commands are refused.
     pub fn bytes_to_threshold(&self) -> Option<u64> {
         self.next_threshold(self.data_bytes()).map(|threshold| threshold - self.data_bytes())
     }

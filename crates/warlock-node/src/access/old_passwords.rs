@@ -7,7 +7,7 @@ use warlock_paxos::Instant;
 use warlock_store::access::{Access, Account};
 use warlock_store::entry::User;
 
-/// The entries of a node. Further addresses share one entry for each password.
+/// The maximum number of entries on a node. Further addresses share one entry for each password.
 const ENTRIES_MAX: usize = 10_000;
 
 /// The start of the SHA-256 of a password. It tells the passwords of one user apart.
@@ -23,7 +23,7 @@ impl PasswordId {
         Self(std::array::from_fn(|place| hash[place]))
     }
 
-    /// Whether it is a password of the account, and not the newest.
+    /// Whether this password belongs to the account, and is not its newest.
     fn is_old_in(self, account: &Account) -> bool {
         account.older_passwords().iter().any(|hash| Self::of(hash) == self)
     }

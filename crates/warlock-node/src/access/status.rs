@@ -49,17 +49,17 @@ pub(crate) struct Stragglers {
 #[derive(Debug, Serialize)]
 pub(crate) struct PasswordUse {
     pub(crate) node: u16,
-    /// Those that are connected, and then the most recent.
+    /// The connected clients, followed by the most recent others.
     pub(crate) clients: Vec<PasswordClient>,
 }
 
 /// A connection that has logged in with a password, or an address that has used it.
 #[derive(Debug, Serialize)]
 pub(crate) struct PasswordClient {
-    /// `None` stands for the addresses for which the node had no room.
+    /// The client's address. `None` stands for all addresses beyond the node's limit of entries.
     pub(crate) address: Option<String>,
     pub(crate) name: Option<String>,
-    /// The time since its last use; `None` for an open connection.
+    /// The time since the last use of the password; `None` for an open connection.
     pub(crate) ago_ms: Option<u64>,
 }
 

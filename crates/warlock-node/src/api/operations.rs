@@ -49,7 +49,7 @@ pub enum Operation {
     Archive(ArchiveRequest),
 }
 
-/// What an archiver asks of a node. These are forms of `WARLOCK BACKUP`, and need its rights.
+/// The requests of an archiver to a node. These are forms of `WARLOCK BACKUP`, and need its rights.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ArchiveRequest {
     /// Permit [`Self::Base`] and [`Self::Log`] on this connection.

@@ -4,16 +4,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use warlock_paxos::Instant;
 
-/// The facts by which a worker holds a request instead of running or refusing it.
+/// The conditions under which a worker holds a request instead of running or refusing it.
 #[derive(Debug, Default)]
 pub struct Readiness {
     is_intact: AtomicBool,
     is_catching_up: AtomicBool,
-    /// The end of the node's knowledge of pauses, in nanoseconds of the clock.
+    /// The time until which the node knows all pauses, in nanoseconds of the clock.
     pauses_known_until: KnownUntil,
 }
 
-/// A node without a host has no peers that could have paused it.
+/// A time that is unlimited by default, because a node without a host has no peers that could have
+/// paused it.
 #[derive(Debug)]
 struct KnownUntil(AtomicU64);
 

@@ -25,7 +25,7 @@ pub(crate) struct Proposer {
     pending: VecDeque<(u64, usize, Chunk)>,
     pending_bytes: usize,
     next_ticket: u64,
-    /// The ticket of the last long act of the node itself.
+    /// The ticket of the last long administrative change of the node itself.
     long_act: Option<u64>,
 }
 
@@ -89,7 +89,7 @@ impl Proposer {
         ToReplica::Submit { ticket, commands: commands.into(), deadline }
     }
 
-    /// Submits an administrative act of the node itself, ahead of the queue.
+    /// Submits an administrative change of the node itself, ahead of the queue.
     pub(crate) fn submit_act(&mut self, now: Instant, chunk: Chunk) -> ToReplica {
         if chunk.entries.len() >= LONG_COMMAND {
             self.long_act = Some(self.next_ticket);
@@ -110,8 +110,8 @@ impl Proposer {
         self.pending.is_empty()
     }
 
-    /// Whether a long act is on its way. The node repeats an act until it sees the effect, so the
-    /// copies of a large users file would otherwise fill the replica.
+    /// Whether a long administrative change is pending. The node repeats a change until it sees the
+    /// effect, so the copies of a large users file would otherwise fill the replica.
     pub(crate) fn has_long_act(&self) -> bool {
         self.pending.front().zip(self.long_act).is_some_and(|((oldest, ..), act)| *oldest <= act)
     }

@@ -53,7 +53,7 @@ pub(crate) struct BatchRunner {
     slow_until: Option<Instant>,
     /// The earliest expiry of a key, as last reported to the leader.
     expiry: Option<u64>,
-    /// The leader knows that the state has reached the floor of the feature versions.
+    /// Whether the leader knows that the state has reached the floor of the feature versions.
     has_reached_floor: bool,
     /// After the last batch there were locks or sessions.
     has_leases: bool,

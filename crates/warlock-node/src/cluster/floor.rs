@@ -2,7 +2,7 @@
 //!
 //! A master of this release requests the floor by itself. One of release 0.6.0 requests only
 //! version 5 while `cluster.upgrade` is `manual` or a member is silent, and takes no request for
-//! the floor from a peer. It does hand over the leadership on request, so this node asks for that.
+//! the floor from a peer. It does hand over the leadership on request, so this node requests that.
 
 use warlock_paxos::{Instant, Span};
 use warlock_store::FEATURE_FLOOR;

@@ -30,10 +30,12 @@ const GROWTH_SHARE: u64 = 8;
 /// A proposal of the limits that has had no effect is repeated after this long.
 pub(crate) const LIMIT_PATIENCE: Span = Span::from_millis(5_000);
 
-/// The same for the size of a backing Redis, for which writes may be waiting.
+/// A proposal of the size of a backing Redis that has had no effect is repeated after this long.
+/// Writes may be waiting for it.
 pub(crate) const SIZE_TIMEOUT: Span = Span::from_millis(500);
 
-/// For so long after the data was at its limit, reports of full memory are attributed to that.
+/// The time after the data was at its limit in which reports of full memory are attributed to the
+/// limit.
 const REPORT_DELAY_MAX: Span = Span::from_millis(5_000);
 
 /// The disk reserve and the memory limit of a node.

@@ -70,7 +70,7 @@ pub fn decode_batches(mut bytes: Bytes) -> Result<Vec<Batch>, MalformedBatch> {
 /// and none of the reads that it permits: they would displace all other entries.
 #[derive(Debug, Default)]
 pub(crate) struct LogFollowers {
-    /// When each last asked, unless its files are closed.
+    /// The time of each follower's last request, unless its files are closed.
     asked_at: BTreeMap<Client, Option<Instant>>,
 }
 

@@ -33,8 +33,8 @@ pub(crate) struct ArchiveNews {
 }
 
 impl Archives {
-    /// Takes a report, unless another archiver has the better claim. Returns what holds afterwards,
-    /// or `None` if there are too many archives.
+    /// Records a report, unless another archiver takes precedence. Returns the resulting status, or
+    /// `None` if there are too many archives.
     pub fn merge(&mut self, now: Instant, report: ArchiveStatus) -> Option<ArchiveStatus> {
         self.known.retain(|_, known| is_remembered(&aged(known, now)));
         let merged = match self.known.get(&report.id).map(|known| aged(known, now)) {
@@ -54,7 +54,7 @@ impl Archives {
         }
     }
 
-    /// Takes what a peer knows.
+    /// Merges what a peer knows.
     pub(crate) fn learn(&mut self, now: Instant, news: ArchiveNews) {
         for report in news.archives {
             self.merge(now, report);
@@ -117,7 +117,8 @@ fn supersedes(report: &ArchiveStatus, known: &ArchiveStatus) -> bool {
     }
 }
 
-/// An archiver that takes over knows nothing of the store yet, so the earlier findings stay.
+/// Combines a report with the known status. An archiver that takes over knows nothing of the store
+/// yet, so the earlier findings stay.
 fn continued(report: ArchiveStatus, known: ArchiveStatus) -> ArchiveStatus {
     let is_only_claim = report.next_slot.is_none() && report.problem.is_none();
     ArchiveStatus {

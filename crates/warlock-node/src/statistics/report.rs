@@ -31,7 +31,7 @@ pub struct Report {
     pub keys: u64,
     /// What the data takes.
     pub used_bytes: u64,
-    /// What it may take, or 0 if there is no limit.
+    /// The memory that the data may take, or 0 if there is no limit.
     pub memory_max: u64,
     /// Where its gateway listens.
     pub gateway: Option<SocketAddr>,

@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// One archive, as its archiver reports it and `WARLOCK STATUS` shows it. Its JSON form is a public
-/// interface. All times are ages, so no clock has to agree with another.
+/// The status of an archive, as its archiver reports it and `WARLOCK STATUS` shows it. Its JSON
+/// form is a public interface. All times are ages, so no clock has to agree with another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ArchiveStatus {
-    /// Tells archives apart, such as two folders of the same name on different machines.
+    /// The id that distinguishes archives, such as two folders of the same name on different
+    /// machines.
     pub id: String,
     /// The URL of the cluster's folder in the store.
     pub store: String,
@@ -27,12 +28,13 @@ pub struct ArchiveStatus {
     pub problem: Option<String>,
 }
 
-/// One process of `warlock-archive run`. The least of the live ones writes the archive.
+/// A process of `warlock-archive run`. Of the live ones, the one that sorts first writes the
+/// archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Archiver {
-    /// When it started or last failed, in microseconds since the Unix epoch.
+    /// When the process started or last failed, in microseconds since the Unix epoch.
     pub since_us: u64,
-    /// Its machine and its process id.
+    /// The machine and the id of the process.
     pub name: String,
 }
 

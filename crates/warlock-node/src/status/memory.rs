@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[expect(missing_docs, reason = "the names say what takes the bytes")]
 pub struct MemoryStatus {
     pub used_bytes: u64,
-    /// `None` if there is no limit.
+    /// The memory limit in bytes; `None` if there is none.
     pub max_bytes: Option<u64>,
     /// With consumer groups. On the `redis` backend, also the memory of the backing Redis.
     pub keys_bytes: u64,

@@ -2,8 +2,8 @@
 
 use warlock_resp::text::escape;
 
-/// The state machine escapes every byte beyond ASCII, and the audit trail stores its texts. This
-/// shows those characters, and apostrophes, as [`escape`] does.
+/// Shows the non-ASCII characters and apostrophes in a text as [`escape`] does. The state machine
+/// escapes every byte beyond ASCII, and the audit trail stores its texts.
 pub(crate) fn readable(mut text: &str) -> String {
     let byte = |text: &str, index: usize| {
         u8::from_str_radix(text.get(4 * index..4 * index + 4)?.strip_prefix("\\x")?, 16).ok()

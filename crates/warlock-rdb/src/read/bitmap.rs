@@ -4,11 +4,12 @@
 //! A container is a list of positions, a list of runs, or plain bits. All must be in ascending
 //! order, so the work is linear in the lengths of the input and of the string.
 
-/// The start of a bucket without containers of runs, and the low half of that of any other.
+/// The cookie that starts a bucket without run containers, and the low half of the cookie of any
+/// other bucket.
 const COOKIE_PLAIN: usize = 12346;
 const COOKIE_RUNS: usize = 12347;
 
-/// A bucket with runs has a table of offsets only from so many containers on.
+/// A bucket with runs has a table of offsets only from this many containers on.
 const OFFSETS_FROM: usize = 4;
 
 /// A container with more positions has plain bits, unless it has runs.

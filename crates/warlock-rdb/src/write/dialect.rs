@@ -14,8 +14,8 @@ pub enum Dialect {
     Redis8,
     /// Version 80 of Valkey 9, which encodes those deadlines differently.
     Valkey9,
-    /// As `Redis8`, with short back-lengths, under version 14. Redis 8.8.5, 8.10.4 and later pad
-    /// them again, and take short ones only under the versions 14 and 15.
+    /// The encoding of `Redis8` with short back-lengths, under version 14. Redis 8.8.5, 8.10.4 and
+    /// later pad them again, and take short ones only under the versions 14 and 15.
     Redis88,
     /// As `Valkey9`, with short back-lengths.
     Valkey91,

@@ -234,9 +234,9 @@ async fn founder_line(State(sources): State<Arc<Sources>>) -> (StatusCode, Strin
     }
 }
 
-/// 200 if this node is ready, and sees that the cluster can spare the member whose peer address
-/// begins with the DNS label `pod`, or any member if none does. Everybody may ask, so the response
-/// gives no reason.
+/// Responds with 200 if this node is ready, and sees that the cluster can spare the member whose
+/// peer address begins with the DNS label `pod`, or any member if none does. The route needs no
+/// login, so the response gives no reason.
 async fn can_stop(
     State(sources): State<Arc<Sources>>,
     Path(pod): Path<String>,

@@ -118,7 +118,7 @@ impl Keys {
         self.authorities.iter().find(|(key, _)| key == fingerprint).map(|(_, pem)| pem.as_str())
     }
 
-    /// Whether it has the private keys of all these authorities.
+    /// Whether the keyring has the private keys of all these authorities.
     pub fn has_authorities(&self, fingerprints: &[Fingerprint]) -> bool {
         fingerprints.iter().all(|it| self.authority_key(it).is_some())
     }

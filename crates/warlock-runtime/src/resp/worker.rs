@@ -549,7 +549,7 @@ impl Worker {
         }
     }
 
-    /// Has the gateway and the etcd API close stalled connections, while they hold much.
+    /// Makes the gateway and the etcd API close stalled connections while they hold much memory.
     fn reclaim_from_apis(&self) {
         while self.memory.of_apis() > self.turn.front.limits.memory / 4 && self.memory.reclaim() {}
     }

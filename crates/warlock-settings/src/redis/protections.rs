@@ -7,7 +7,8 @@ use super::conf::Directive;
 use super::directives::{CLIENT_CERTIFICATES, Meaning, meaning};
 use crate::problem::Problem;
 
-/// The section of a settings file that names them. A node does not start while it has a key.
+/// The section of a settings file that lists these directives. A node does not start while it has a
+/// key.
 pub(crate) const UNDECIDED: &str = "undecided";
 
 pub(super) const UNKNOWN: &str = "unknown to Warlock";
@@ -15,7 +16,7 @@ pub(super) const UNKNOWN: &str = "unknown to Warlock";
 const REPLICAS: &str = "a cluster of one node takes writes without a replica. Add nodes with \
                         --join, and a majority has every write";
 
-/// The protections that these directives give, and their settings lack.
+/// The protections that these directives give, and the translated settings lack.
 pub(super) fn lost(directives: &[Directive]) -> Vec<Problem> {
     let last = |name: &str| directives.iter().rfind(|it| it.name == name);
     let is_set = |name: &str| last(name).is_some_and(|it| !matches!(&*it.value(), "" | "0"));

@@ -84,7 +84,7 @@ pub fn translate(path: &Path, text: &str, includes: Includes) -> Result<Translat
     Ok(Translation { toml, differences: differences.collect() })
 }
 
-/// The place and the subject with which the text of a problem starts.
+/// The location and the subject with which the text of a problem starts.
 fn heading(problem: &Problem) -> String {
     Problem { complaint: String::new(), ..problem.clone() }.to_string()
 }

@@ -25,7 +25,8 @@ struct Draft {
     /// The users, from the first change of them on.
     users: Option<UsersDraft>,
     hosts: HostKeeper,
-    /// The names whose certificates it revokes without a deletion, each with its time.
+    /// The names whose certificates the administrative change revokes without a deletion, each with
+    /// its time.
     revoked: Vec<(String, u64)>,
     settings: Option<Settings>,
     placed: Vec<PlacementChange>,

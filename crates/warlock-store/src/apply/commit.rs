@@ -135,8 +135,8 @@ fn admit(scope: &mut Scope<'_>, executor: &Executor, writes: &[Part<'_>]) -> Res
     Ok(())
 }
 
-/// Executes the writes, and replies their results unless they are undone. Returns whether all of
-/// them have succeeded.
+/// Executes the writes, and replies with their results unless they are undone. Returns whether all
+/// of them have succeeded.
 #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
 fn write_all(
     scope: &mut Scope<'_>,
@@ -185,8 +185,8 @@ fn run_writes<'s>(
     excess.map_or(Ok(failed), Err)
 }
 
-/// The error that a command has replied at `start`. Beyond the room of a kept reply, a read may
-/// fail on some nodes only, so its error does not count there.
+/// The error that a command has replied at `start`. Beyond the size limit of a kept reply, a read
+/// may fail on some nodes only, so its error does not count there.
 #[expect(clippy::disallowed_methods, reason = "every replica writes the same errors")]
 fn error_of(request: Request<'_>, reply: &ReplyWriter<'_>, start: usize) -> Option<String> {
     let text = reply.written_since(start).strip_prefix(b"-")?.trim_ascii_end();
@@ -196,7 +196,7 @@ fn error_of(request: Request<'_>, reply: &ReplyWriter<'_>, start: usize) -> Opti
     (!is_uncertain).then(|| String::from_utf8_lossy(text).into_owned())
 }
 
-/// Begins a reply that has so many `details` behind its status.
+/// Begins a reply whose status is followed by `details` elements.
 fn write_status(status: &str, details: usize, reply: &mut ReplyWriter<'_>) {
     reply.array(1 + details);
     reply.simple(status);

@@ -102,7 +102,8 @@ pub(super) fn judge_transaction(
     })
 }
 
-/// A request without a wrapped command that is new in feature version 7, until that is in force.
+/// The part of a request that the feature version knows: until version 7 is in force, without a
+/// wrapped command that is new in it.
 fn known_part<'r>(shared: &Shared, spec: &CommandSpec, request: Request<'r>) -> Request<'r> {
     if shared.has(Feature::LockProtocol) {
         return request;

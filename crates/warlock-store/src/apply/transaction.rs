@@ -189,8 +189,8 @@ fn perform(
     })
 }
 
-/// Begins the array of replies, and has `run` execute the parts. If that fails, all its changes are
-/// undone.
+/// Begins the array of replies, and calls `run` to execute the parts. If that fails, all its
+/// changes are undone.
 pub(super) fn run_atomically<'s, 'a, 'r, T: Default, E>(
     scope: &'s mut Scope<'a>,
     parts: &'s [Part<'s>],
@@ -244,7 +244,7 @@ pub(super) fn run_command<'s>(
     may_subscribe: bool,
 ) -> Outcome {
     let (backend, (db, request)) = (step.scope.shared.backend, part.command().ok_or(DAMAGED)?);
-    // Which protocol a kept reply is asked for in depends on its command.
+    // The protocol in which a kept reply is requested depends on its command.
     if backend.is_remote() && !step.scope.is_kept && executor.pipeline.is_empty() {
         let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
         let protocol = step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
@@ -264,7 +264,7 @@ pub(super) fn run_command<'s>(
         return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER }.into());
     }
     room::check_commands(step.scope)?;
-    // All replies are one to the client. What is for nobody has no room at all.
+    // The client gets all replies as one. A reply that goes to nobody has no capacity at all.
     step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
     Ok(())
 }

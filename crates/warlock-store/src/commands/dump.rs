@@ -51,7 +51,8 @@ fn dump(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
-/// For a payload on which some servers would abort: the form that each server reads or refuses.
+/// Rewrites a payload on which some servers would abort into the form that each server either reads
+/// or refuses.
 fn guarded(step: &Step<'_, '_, '_>, payload: &[u8]) -> Option<Vec<u8>> {
     step.scope
         .shared

@@ -135,11 +135,11 @@ pub(crate) enum CallKind {
 /// The reply of a call that has just been executed, in RESP3.
 struct Executed {
     bytes: Vec<u8>,
-    /// The reply is short enough to be kept.
+    /// Whether the reply is short enough to be kept.
     is_short: bool,
-    /// Replicas may have written different replies.
+    /// Whether replicas may have written different replies.
     is_beyond_room: bool,
-    /// This node had no memory for the reply.
+    /// Whether this node had no memory for the reply.
     is_lost: bool,
 }
 
@@ -177,7 +177,7 @@ impl Call<'_> {
         if is_used { self.keep(scope, fingerprint, executed) } else { Ok(()) }
     }
 
-    /// Uses the serial.
+    /// Marks the serial as used, and keeps the reply if it is short enough.
     fn keep(self, scope: &mut Scope<'_>, fingerprint: u128, executed: Executed) -> Outcome {
         let reply = if executed.is_short { executed.bytes } else { Vec::new() };
         // The call may have closed its own session.
@@ -277,7 +277,7 @@ impl Call<'_> {
 }
 
 impl Executed {
-    /// Has `execute` write a reply that is the same on all replicas, as far as it can be kept.
+    /// Calls `execute` to write a reply that is the same on all replicas, as far as it can be kept.
     fn run<'a>(
         scope: &mut Scope<'a>,
         executor: &mut Executor,

@@ -1,4 +1,4 @@
-//! Decides whether a request has room in a backing Redis.
+//! Decides whether a backing Redis has enough free memory for a request.
 //!
 //! A backing Redis cannot undo a write. A transaction or script is therefore refused before it
 //! begins, by what it may do, and otherwise finishes.
@@ -26,13 +26,14 @@ use super::{functions, scripting};
 /// Bytes that Redis may need for an argument beside its contents.
 const ARGUMENT_OVERHEAD: u64 = 48;
 
-/// Redis allocates up to so many times the bytes that it stores.
+/// Redis allocates up to this many times the bytes that it stores.
 const ALLOCATION_FACTOR: u64 = 2;
 
 /// The length that Redis allows a string. A write beyond it fails.
 const STRING_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
-/// From so many bytes for a key on, a transaction is credited with the string that it replaces.
+/// The number of bytes for one key from which a transaction is credited with the string that it
+/// replaces.
 const CREDITED_BYTES_LEAST: u64 = 4096;
 
 /// What a write may add.
@@ -69,7 +70,7 @@ pub(super) fn admit_script(scope: &mut Scope<'_>, request: Request<'_>) -> Outco
     Ok(())
 }
 
-/// Refuses a transaction if one of its commands or scripts may have no room.
+/// Refuses a transaction if one of its commands or scripts may exceed the memory limit.
 pub(crate) fn admit_transaction(
     scope: &mut Scope<'_>,
     executor: &Executor,
@@ -83,7 +84,7 @@ pub(crate) fn admit_transaction(
             admit_part(scope, spec, request)?;
         }
         if spec.is_on_values() && spec.needs_room(&request) {
-            // As on other backends, the last write has begun with room and may pass the limit.
+            // As on other backends, the last write has begun below the limit and may exceed it.
             for (key, bytes, overwrites) in last.drain(..) {
                 let size = added.entry(key).or_default();
                 *size = if overwrites { (*size).max(bytes) } else { *size + bytes };
@@ -117,8 +118,8 @@ fn admit_part(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) -
     room::admit(scope, spec, &request, Route::Client)
 }
 
-/// The threshold from which the script of a request has no room. `None` if the request runs no
-/// script, or one that shows no sign of adding data.
+/// The threshold from which the script of a request is refused for lack of memory. `None` if the
+/// request runs no script, or one that shows no sign of adding data.
 fn script_threshold(
     scope: &mut Scope<'_>,
     spec: &CommandSpec,

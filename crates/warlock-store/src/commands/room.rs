@@ -85,13 +85,15 @@ fn refuse(scope: &mut Scope<'_>, spec: &CommandSpec, error: &CommandError) -> Ou
     Ok(room::refuse(scope, error.text(spec.name))?)
 }
 
-/// Refuses a script or transaction if one of its commands has had no room. The caller undoes it.
+/// Refuses a script or transaction if one of its commands was refused for lack of space. The caller
+/// undoes it.
 #[inline]
 pub(crate) fn check_commands(scope: &Scope<'_>) -> Outcome {
     room::refusal(scope).map_or(Ok(()), |error| Err(error.to_owned().into()))
 }
 
-/// Like [`admit`], for a subscription or the source of a script, which has so many bytes.
+/// Admits a subscription or the source of a script of this many `bytes`, as [`admit`] does for a
+/// command.
 pub(super) fn admit_for_client(scope: &mut Scope<'_>, bytes: usize) -> Outcome {
     let need = if bytes as u64 <= RESERVE_REQUEST_BYTES { Need::Client } else { Need::Data };
     Ok(room::admit(scope, need, Threshold::Excess)?)
@@ -123,7 +125,7 @@ pub(super) fn may_grow_app(quotas: &Quotas, spec: &CommandSpec, request: Request
         && request.args().any(|word| quotas.of(word).is_some_and(Quota::is_of_app))
 }
 
-/// Has [`check_excess`] judge such a command even if the quota was full before it.
+/// Makes [`check_excess`] check such a command even if the quota was full before it.
 pub(super) fn force_if_app_grows(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) {
     if may_grow_app(&scope.state().quotas, spec, request)
         && let Some(undo) = &mut scope.state_mut().undo

@@ -84,7 +84,7 @@ pub(super) const JOBS: &[Job] = &[
     job("one watched key", "WATCH @all", &["SET @all #"]),
 ];
 
-/// The lines for so many clients, client by client.
+/// The lines for this many clients, client by client.
 pub(super) fn expand(lines: &[&str], prefix: &str, clients: usize) -> Vec<String> {
     let of_client = |number: usize| {
         let sent = lines.iter().filter(move |line| number == 0 || line.contains('#'));

@@ -96,7 +96,7 @@ impl Log {
         owed.iter().any(Option::is_some)
     }
 
-    /// Has the nodes answer in turn, each in a batch of its own, until they owe nothing.
+    /// Makes the nodes answer in turn, each in a batch of its own, until they owe nothing.
     pub(super) fn settle(&mut self) {
         for _ in 0..10_000 {
             let mut has_answered = false;

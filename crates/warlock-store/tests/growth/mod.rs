@@ -48,7 +48,7 @@ struct Case {
     ending: Ending,
     /// The nodes of the clients. The producers are at the first node.
     nodes: &'static [u16],
-    /// Each client has a user of its own.
+    /// Whether each client has a user of its own.
     has_users: bool,
     /// The clients of these jobs wait meanwhile, at other keys.
     crowds: [&'static Job; 2],
@@ -69,7 +69,7 @@ impl Case {
         }
     }
 
-    /// The work for so many clients of the job, beside so many of each crowd.
+    /// The work for `clients` clients of the job, beside `crowd` clients of each crowd.
     fn work(&self, clients: usize, crowd: usize) -> u64 {
         let mut log = Log::new(FEATURE_VERSION);
         for (group, job) in (2..).zip(self.crowds) {
@@ -96,7 +96,7 @@ impl Case {
         work
     }
 
-    /// Has the clients of a group begin to wait.
+    /// Makes the clients of a group begin to wait.
     fn gather(
         &self,
         log: &mut Log,
@@ -201,7 +201,7 @@ fn ten_times_the_clients_need_about_ten_times_the_work() {
 
 #[test]
 fn a_crowd_at_other_keys_adds_no_work() {
-    // A new master has every blocked client looked at.
+    // A new master checks every blocked client.
     check(200, |case, size| (case.ending != Ending::NewMaster).then(|| case.work(FEW, size)));
 }
 

@@ -36,8 +36,8 @@ const FINGERPRINTS: [u64; 24] = [
     0xb53c_7726_0760_2f0d,
 ];
 
-/// In a key, `#` stands for the number of a client, `+` for the next number, `@` for any number,
-/// and `^` for one of three common keys.
+/// The commands with which clients wait. In a key, `#` stands for the number of a client, `+` for
+/// the next number, `@` for any number, and `^` for one of three common keys.
 const WAITS: &[&str] = &[
     "BLPOP l# 0",
     "BLPOP l^ 1",
@@ -178,7 +178,8 @@ fn fingerprint(seed: u64) -> u64 {
     hash.digest()
 }
 
-/// With `WARLOCK_FINGERPRINTS`, prints so many instead, to compare two builds with more seeds.
+/// The test also prints as many fingerprints as `WARLOCK_FINGERPRINTS` says, to compare two builds
+/// with more seeds.
 #[test]
 fn crowds_get_the_results_of_version_6() {
     for seed in 0..number("WARLOCK_FINGERPRINTS", 0) {

@@ -8,7 +8,7 @@ use std::{env, fs};
 
 /// Names the file of Callgrind in a process that runs under it.
 const PROFILE: &str = "WARLOCK_CALLGRIND_FILE";
-/// So many allocated bytes count as much as one allocation.
+/// The number of allocated bytes that count as much as one allocation.
 const BYTES_PER_ALLOCATION: u64 = 1024;
 
 thread_local! {

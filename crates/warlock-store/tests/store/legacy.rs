@@ -1,4 +1,4 @@
-//! Each kind of difference between feature versions, on every path that a command takes.
+//! Tests each kind of difference between feature versions, on every path that a command takes.
 
 use warlock_store::access::Act;
 use warlock_store::conformance::{Replica, internals, with_request};

@@ -79,7 +79,7 @@ impl Trio {
         self.apply(who, Kind::Transaction, &transaction.words().collect::<Vec<_>>())
     }
 
-    /// Has a client send `LOCK.COMMIT`. `lock` is the name and the token.
+    /// Makes a client send `LOCK.COMMIT`. `lock` is the name and the token.
     pub(crate) fn commit(
         &mut self,
         who: Who,

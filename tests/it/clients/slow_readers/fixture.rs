@@ -34,7 +34,7 @@ pub(super) struct Fixture {
 }
 
 impl Fixture {
-    /// A node with so many users, each of which adds 1.3 kB to `ACL LIST`.
+    /// A node with `user_count` users, each of which adds 1.3 kB to `ACL LIST`.
     pub(super) fn start(user_count: usize) -> Self {
         let mut cluster = (Cluster::builder().nodes(1).with_gateway())
             .set("client.memory_max", &CLIENT_MEMORY.to_string())
@@ -78,7 +78,7 @@ impl Fixture {
         fixture
     }
 
-    /// All that one client gets for a sample, if it reads.
+    /// The bytes that one client gets for a sample, if it reads.
     pub(super) fn reply_to(&mut self, sample: &Sample) -> Vec<u8> {
         let (mut reader, mut reply) = (self.open_readers(1).remove(0), Vec::new());
         reader.write_all(&self.encode(&sample.requests)).unwrap();
@@ -91,7 +91,8 @@ impl Fixture {
         reply
     }
 
-    /// Has the node find the requests of so many clients at once. They have not read anything.
+    /// Makes the requests of `count` clients reach the node at once. The clients have not read
+    /// anything.
     pub(super) fn ask_at_once(&mut self, sample: &Sample, count: usize) -> Vec<UnixStream> {
         let (mut readers, requests) = (self.open_readers(count), self.encode(&sample.requests));
         self.cluster.node_mut(1).pause();
@@ -174,7 +175,7 @@ impl Fixture {
         bytes
     }
 
-    /// Sends the requests that `each` makes of so many numbers.
+    /// Sends the requests that `each` makes of the numbers below `count`.
     fn repeat(&self, client: &mut Client, count: usize, each: impl Fn(usize) -> String) {
         run(client, &Vec::from_iter((0..count).flat_map(|it| self.parse(&each(it)))));
     }

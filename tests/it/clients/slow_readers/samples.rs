@@ -1,7 +1,7 @@
-//! For every command, a request with a long reply or the claim that it has none.
+//! The samples: for every command, a request with a long reply or the claim that it has none.
 //!
-//! `;` separates requests, and the last one is the subject of a sample. `word^N` repeats a word,
-//! and `$name` is a value that the fixture knows.
+//! `;` separates requests, and the last one is the subject of a sample. `word^N` repeats an
+//! argument, and `$name` is a value that the fixture knows.
 
 use super::commands;
 

@@ -37,7 +37,7 @@ fn has_long_reply(fixture: &mut Fixture, spec: &CommandSpec) -> bool {
     lines.iter().any(|line| fixture.reply_to(&Sample::of(line)).len() > SHORT_MAX)
 }
 
-/// Adds the words that an argument needs, with values that select as much as possible.
+/// Adds the tokens that an argument needs, with values that select as much as possible.
 fn add_words(argument: &Argument, words: &mut Vec<&str>) {
     if argument.is_optional {
         return;

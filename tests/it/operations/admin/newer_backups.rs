@@ -73,7 +73,7 @@ fn offer(file: &[u8]) -> String {
     offer_with(file, "+OK\r\n")
 }
 
-/// The same, with this reply to the confirmation of the backup.
+/// Offers a backup like `offer`, with this reply to the confirmation of the backup.
 fn offer_with(file: &[u8], confirmed: &'static str) -> String {
     let listener = TcpListener::bind(free_address().unwrap()).unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -25,12 +25,12 @@ const TEXTS: [(&[u8], &str); 11] = [
 const HIDDEN: [char; 7] =
     ['\x1b', '\u{9b}', '\u{202e}', '\u{2028}', '\u{200b}', '\u{e0041}', '\u{fffd}'];
 
-/// Each text as a screen has it.
+/// The texts as a terminal shows them.
 fn shown() -> [&'static str; TEXTS.len()] {
     TEXTS.map(|(text, shown)| if shown.is_empty() { str::from_utf8(text).unwrap() } else { shown })
 }
 
-/// Each text as a parser of JSON gets it.
+/// The texts as a JSON parser returns them.
 fn values() -> [&'static str; TEXTS.len()] {
     TEXTS.map(|(text, shown)| str::from_utf8(text).unwrap_or(shown))
 }
@@ -52,7 +52,7 @@ fn check_json(output: &str, lead: &str, expected: &[&str]) -> Result<(), String>
     missing.map_or(Ok(()), |it| Err(format!("{lead}{it:?} is not in {output}")))
 }
 
-/// Sends a command with `text` in the place of each `%`.
+/// Sends a command with `text` substituted for each `%`.
 #[track_caller]
 fn send(client: &mut Client, command: &str, text: &[u8]) {
     let fill = |word: &str| Vec::from_iter(word.split('%').map(str::as_bytes)).join(text);

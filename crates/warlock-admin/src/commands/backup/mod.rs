@@ -66,7 +66,7 @@ struct Done {
     is_partial: bool,
     /// An import had not finished when it was taken.
     is_of_import: bool,
-    /// The node that has sent it, unless it is from a backup or was discarded.
+    /// The node that has sent the snapshot, unless it came from a backup or was discarded.
     source: Option<Client>,
 }
 

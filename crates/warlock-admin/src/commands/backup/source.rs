@@ -30,7 +30,7 @@ pub struct Offer {
     node: u16,
     /// The snapshot covers every slot below.
     pub slot: u64,
-    /// Its length.
+    /// The length of the snapshot in bytes.
     pub bytes: u64,
     /// Length of all parts but the last.
     pub part_bytes: u64,

@@ -21,7 +21,7 @@ pub enum Target {
     File,
     /// Standard output, a pipe, a device or an inherited descriptor.
     Stream {
-        /// Open for writing.
+        /// The stream, open for writing.
         file: File,
         /// Whether results must go to standard error instead.
         is_stdout: bool,
@@ -64,7 +64,7 @@ impl Target {
         Ok(Self::Stream { file, is_stdout })
     }
 
-    /// Whether it is `/dev/null`, which keeps nothing.
+    /// Whether the target is `/dev/null`, which keeps nothing.
     pub(super) fn discards(&self) -> bool {
         matches!(self, Self::Stream { file, .. } if is_null(file))
     }

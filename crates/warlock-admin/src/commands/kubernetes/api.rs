@@ -19,7 +19,8 @@ const ACCOUNT: &str = "var/run/secrets/kubernetes.io/serviceaccount";
 /// How long each step of a request may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The same for a pod. It is short, so that earlier answers of other pods are still fresh.
+/// How long each step of a request to a pod may take. It is short, so that earlier answers of other
+/// pods are still fresh.
 const POD_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The longest response, in bytes.
@@ -27,7 +28,7 @@ const RESPONSE_BYTES_MAX: u64 = 16 << 20;
 
 /// The API server, and the namespace of this pod.
 pub(super) struct Api {
-    /// `host:port`, where the host may be a name.
+    /// The address of the API server as `host:port`, where the host may be a name.
     server: String,
     tls: Tls,
     account: PathBuf,

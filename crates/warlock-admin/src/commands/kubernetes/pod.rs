@@ -17,7 +17,8 @@ pub(super) struct Pod {
     pub(super) name: String,
     pub(super) uid: String,
     pub(super) ip: Option<IpAddr>,
-    /// As its kubelet said last. That lasts for a while after the machine has died.
+    /// Whether the kubelet last reported the pod as ready. The value stays true for a while after
+    /// the machine has died.
     pub(super) is_ready: bool,
     pub(super) is_ending: bool,
     pub(super) is_outdated: bool,
@@ -43,7 +44,7 @@ impl Pod {
         api::page(SocketAddr::new(ip, HTTP_PORT), path).map_err(|it| self.silence(&it.to_string()))
     }
 
-    /// Its line for the record, or `None` if it knows a cluster.
+    /// The pod's line for the record of founders, or `None` if its node already knows a cluster.
     pub(super) fn founder(&self) -> Result<Option<String>, String> {
         if self.is_ready {
             return Ok(None);

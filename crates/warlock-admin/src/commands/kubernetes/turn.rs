@@ -8,7 +8,8 @@ use super::pod::{Page, Pod};
 /// Fetches a page of a pod.
 type Ask<'a> = &'a dyn Fn(&Pod, &str) -> Page;
 
-/// `None` if no pod is outdated. The error says why none can go now.
+/// The pod to replace next, or `None` if no pod is outdated. The error says why no pod can be
+/// replaced now.
 pub(super) fn next_to_replace<'a>(
     pods: &[&'a Pod],
     ask: Ask<'_>,
@@ -21,8 +22,8 @@ pub(super) fn next_to_replace<'a>(
     first_obstacle.map_or(Ok(None), Err)
 }
 
-/// A ready pod goes only if all others agree. Any other goes if a majority agrees, or if nothing
-/// serves anyway.
+/// Why `pod` cannot be replaced now. A ready pod is replaced only if all others agree. A pod that
+/// is not ready is replaced if a majority agrees, or if no pod serves anyway.
 fn obstacle(pod: &Pod, pods: &[&Pod], ask: Ask<'_>) -> Option<String> {
     let others = pods.iter().filter(|it| it.name != pod.name);
     let mut objections = others.filter_map(|it| agrees(it, pod, pods.len(), ask).err());
@@ -50,12 +51,14 @@ fn agrees(witness: &Pod, pod: &Pod, size: usize, ask: Ask<'_>) -> Result<(), Str
     })
 }
 
-/// A node of 0.6.0 has only `/readyz`, which names the full nodes unless that needs a login.
+/// Whether the page `/readyz` shows that the cluster can spare a node. A node of 0.6.0 has only
+/// this page, which names the full nodes unless that needs a login.
 fn spares_any(readyz: &str, size: usize) -> bool {
     let lines = readyz.lines().filter_map(|line| line.split_once(": "));
     let full = lines.filter(|(_, it)| it.starts_with("disk full") || it.starts_with("memory full"));
     let full = BTreeSet::from_iter(full.map(|(node, _)| node)).len();
-    // With more room one node is spare, and with less the cluster takes no writes anyway.
+    // If more than a bare majority has free space, one node is spare. If fewer have, the cluster
+    // takes no writes anyway.
     full == 0 || size.saturating_sub(full) != size / 2 + 1
 }
 
@@ -63,7 +66,8 @@ fn spares_any(readyz: &str, size: usize) -> bool {
 mod tests {
     use super::*;
 
-    /// Each letter is a pod: `o` is outdated and `n` new, and a capital is ready.
+    /// The index of the pod to replace. Each letter is a pod: `o` is outdated, `n` is new, and a
+    /// capital is ready.
     fn next(letters: &str, ask: Ask<'_>) -> Option<usize> {
         let pods = Vec::from_iter(letters.chars().enumerate().map(|(number, letter)| Pod {
             name: number.to_string(),

@@ -8,7 +8,7 @@ use crate::output::failure::Failure;
 
 pub(super) struct Account {
     pub(super) is_enabled: bool,
-    /// Any password logs it in.
+    /// Whether the user can log in with any password.
     pub(super) has_no_password: bool,
     /// The SHA-256 of each password, in hexadecimal.
     pub(super) hashes: Vec<String>,

@@ -145,7 +145,7 @@ fn draw_nodes(nodes: &[NodeRow], area: Rect, buffer: &mut Buffer) {
     Widget::render(table(area.width, columns, nodes.iter().map(row)), area, buffer);
 }
 
-/// Returns what is left of the area.
+/// Draws the deadlocks, and returns what is left of the area.
 fn draw_deadlocks(locks: &[Lock], mut area: Rect, buffer: &mut Buffer) -> Rect {
     for cycle in deadlocks(locks).iter().take(DEADLOCKS_MAX) {
         let line;

@@ -1,4 +1,4 @@
-//! A backup of Warlock as a source. It is converted into an RDB file first.
+//! A Warlock backup as the source of an import. The backup is converted into an RDB file first.
 
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal as _, Read, Seek as _, Write as _};
@@ -15,7 +15,7 @@ use crate::output::failure::Failure;
 
 /// The keys and function libraries of a verified backup.
 pub(crate) struct Converted {
-    /// A temporary file in the format RDB.
+    /// A temporary file in the RDB format.
     pub(crate) file: File,
     pub(crate) export: Export,
 }
@@ -68,7 +68,7 @@ impl Converted {
     }
 }
 
-/// The failure that a file is no usable backup.
+/// The failure for a file that is not a usable backup.
 pub(crate) fn invalid(name: &Path, error: &BackupError) -> Failure {
     let code = match error {
         BackupError::Newer(_) => ErrorCode::BackupTooNew,

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::{LOCKS, Section, reads_with_grant};
 
-/// By lock. Many runs outlast the first period.
+/// The period of the jobs of each lock. Many runs outlast the first period.
 const PERIODS_MS: [u64; LOCKS] = [100, 1500];
 
 /// The record of all holders of a run.
@@ -133,11 +133,11 @@ pub(crate) enum Change {
 pub(crate) enum Cause {
     Timeout,
     Cancelled,
-    /// Another holder has done the job of the request.
+    /// The request's job was done by another holder.
     Done,
     Released,
     Overdue,
-    /// By the command with this index.
+    /// The hold was forced by the command with this index.
     Forced(usize),
     SessionExpired,
     SessionClosed,
@@ -160,7 +160,7 @@ pub struct HolderTally {
 }
 
 impl HolderLog {
-    /// An empty log, for a run in which holders do or do not ask to run jobs once in a period.
+    /// An empty log, for a run in which holders do or do not request jobs once in a period.
     #[must_use]
     pub fn with_jobs(has_jobs: bool) -> Self {
         Self { has_jobs, ..Self::default() }
@@ -216,7 +216,7 @@ impl HolderLog {
         grants
     }
 
-    /// Each command with its reply, if it has one.
+    /// The commands, each with its reply if it has one.
     pub(crate) fn exchanges(&self) -> Vec<(Command, Option<&Reply>)> {
         let mut exchanges = Vec::from_iter(self.sent.iter().map(|sent| (sent.command, None)));
         for Received { message, .. } in &self.received {

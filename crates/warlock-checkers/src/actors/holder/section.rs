@@ -6,12 +6,13 @@ use crate::random::Random;
 /// The keys of a lock: the string is 0, and the list is 1.
 pub(crate) const KEYS: usize = 2;
 
-/// Words end at spaces, so the script has none. The error that it catches is no failure.
+/// The script of a write. It has no spaces, because they separate arguments. The error that it
+/// catches is no failure.
 const SCRIPT: &str = "redis.call('append',KEYS[1],ARGV[1]..',')redis.pcall('incr',KEYS[1])\
                       for\ti=1,ARGV[2]+0\tdo\tend\tredis.call('rpush',KEYS[2],ARGV[1])\
                       return\tARGV[3]and\tredis.call('incr',KEYS[2])";
 
-/// One commit, however often it is sent.
+/// A commit, however often it is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Section {
     pub(crate) request: usize,
@@ -35,7 +36,7 @@ pub(crate) enum Write {
 }
 
 impl Section {
-    /// One to four writes, and in some sections a further one that fails.
+    /// Draws one to four writes, and for some sections a further one that fails.
     pub(super) fn drawn(request: usize, token: u64, random: &mut Random) -> Self {
         let good = [Write::Append, Write::Append, Write::Push, Write::Script, Write::LongScript];
         let mut writes = Vec::from_iter((0..random.between(1, 4)).map(|_| random.pick(&good)));

@@ -132,7 +132,7 @@ mod tests {
         (CallRequest::Read, CallReply::List(serials.to_vec()))
     }
 
-    /// Judges these steps after call 5 has become the first of the list.
+    /// Checks these steps after call 5 has become the first of the list.
     fn judged(steps: &[Step]) -> Result<(), Violation> {
         let exchange = |(request, reply): &Step| CallExchange {
             session: 9,

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
     use crate::actors::holder::{Change, Grant, Section, Write};
 
-    /// Judges these commits and a read. Sections 0 and 1 append twice, and section 2 then fails.
+    /// Checks these commits and a read. Sections 0 and 1 append twice, and section 2 then fails.
     fn judged(commits: &[(usize, Reply)], marks: &[usize]) -> Result<(), Violation> {
         let mut log = committed(commits);
         let read = Command::Read { lock: 0, key: 0, token: None };

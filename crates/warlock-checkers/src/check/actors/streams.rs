@@ -33,15 +33,16 @@ struct Stream {
 struct Replay<'a> {
     log: &'a HolderLog,
     causes: Causes<'a>,
-    /// All grants of the run, by session and token.
+    /// The grants of the run, by session and token.
     grants: BTreeMap<(u64, u64), Grant>,
-    /// By token.
+    /// The evidence of each grant, by token.
     granted: BTreeMap<u64, usize>,
     ended: BTreeMap<u64, usize>,
     end_causes: BTreeMap<u64, Cause>,
-    /// By session.
+    /// The evidence that a session is over, by session.
     over: BTreeMap<u64, usize>,
-    /// By request: the evidence that it waits no more, and the command that has cancelled it.
+    /// The evidence that a request waits no more, and the command that has cancelled it, by
+    /// request.
     cancelled: BTreeMap<usize, (usize, usize)>,
     streams: BTreeMap<(Origin, u64), Stream>,
 }

@@ -88,17 +88,17 @@ pub(crate) struct EditKeeper {
     task: Task,
     /// Until then a refusal stops the node.
     has_settled: bool,
-    /// When it has last proposed a change of the ports.
+    /// When this node has last proposed a change of the ports.
     proposed: Option<Instant>,
 }
 
 enum Task {
     /// Reads the settings.
     Read,
-    /// Waits for the act that applies what they declare.
+    /// Waits for the administrative change that applies what the settings declare.
     Apply(Declared, Box<Proposal>),
-    /// Records the users of an `ACL LOAD` that began at this time, once it is applied. It has seen
-    /// so many edits.
+    /// Records the users of an `ACL LOAD` that began at this time, once it is applied. The number
+    /// counts the edits that this node has seen.
     Adopt(Declared, Instant, Option<u64>),
     /// Follows the edits of other nodes, of which it has seen so many.
     Watch(Option<u64>),

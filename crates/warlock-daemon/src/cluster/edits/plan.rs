@@ -199,9 +199,9 @@ pub(super) fn plan(
     }
 }
 
-/// Arranges the changes as one act. The marks come first, so that the log refuses a repetition at
-/// once. Those that do not fit follow in the next act. Then come the deletions, which make room for
-/// new users. An act can have only one change of the cluster settings.
+/// Arranges the changes as one proposal. The marks come first, so that the log refuses a repetition
+/// at once. Those that do not fit follow in the next proposal. Then come the deletions, which free
+/// capacity for new users. A proposal can have only one change of the cluster settings.
 fn of_one_act(marks: Vec<Edit>, changes: Vec<Change>) -> Vec<Change> {
     let (mut deleted, mut settings, mut others) = (Vec::new(), Vec::new(), Vec::new());
     for change in changes {

@@ -1,4 +1,4 @@
-//! Follows the act of an edit until the state has it, or the log has refused it.
+//! Tracks the administrative change for an edit until it is applied, or the log has refused it.
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +8,15 @@ use warlock_store::{FEATURE_VERSION, Reader};
 
 use super::REPETITION;
 
-/// So many changes of an act delay its repetition by one more period.
+/// The number of edits in one proposal that delays its repetition by one more period.
 const CHANGES_PER_PERIOD: usize = 2000;
 
-/// How long a refused act is repeated during an upgrade. Members that have all started with the new
-/// release raise the feature version within that time, and the new version may accept the act.
+/// How long a refused proposal is repeated during an upgrade. Members that have all started with
+/// the new release raise the feature version within that time, and the new version may accept it.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time after which the log reports an act that is neither applied nor refused.
+/// The time after which the node logs a warning about a proposal that is neither applied nor
+/// refused.
 const WARNING_DELAY: Duration = Duration::from_secs(15);
 
 const UNFINISHED_UPGRADE: &str = ". The upgrade of the cluster is not finished, and the new \
@@ -41,7 +42,7 @@ impl Basis {
     }
 }
 
-/// An act that this node has proposed.
+/// An administrative change that this node has proposed.
 pub(super) struct Proposal {
     act: Act,
     encoded: Vec<u8>,
@@ -54,11 +55,11 @@ pub(super) struct Proposal {
 }
 
 impl Proposal {
-    /// Proposes the `act` that follows from the state with this `basis`, unless it is that of the
-    /// `earlier` proposal and not due again.
+    /// Proposes the change `act`, which was planned from the state with this `basis`, unless the
+    /// `earlier` proposal has the same change and is not due for repetition.
     ///
     /// # Errors
-    /// The log has refused the act for this reason.
+    /// The log has refused the change for this reason.
     pub(super) fn pursue(
         earlier: Option<Self>,
         (act, basis): (Act, Basis),
@@ -89,8 +90,8 @@ impl Proposal {
         Ok(proposal)
     }
 
-    /// Whether there is a reason to plan again. Call it before the state is read for the plan: an
-    /// act is also refused because another node has applied the same edit.
+    /// Whether there is a reason to plan again. Call it before the state is read for the plan: a
+    /// proposal is also refused because another node has applied the same edit.
     pub(super) fn has_news(&mut self, store: &Reader) -> bool {
         self.refusal = store.security().refused_acts.take(&self.encoded);
         self.refusal.is_some() || self.is_due() || self.basis != Basis::of(store)

@@ -9,7 +9,8 @@ use crate::access::{Account, FORMER_HOSTS, Users, UsersChange, UsersDraft};
 /// The name of the user with these rules. It is always off.
 pub const REVOKED: &str = "revoked-certificates";
 
-/// The time in seconds from the Unix epoch follows, then a colon and the name in hexadecimal.
+/// The prefix of a rule. The Unix time in seconds follows, then a colon and the name in
+/// hexadecimal.
 const RULE: &str = "%R~certificates-before:";
 
 impl Users {

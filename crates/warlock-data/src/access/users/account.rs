@@ -167,7 +167,7 @@ impl Account {
         self.passwords.contains(hash)
     }
 
-    /// The SHA-256 of each of its passwords but the newest.
+    /// The SHA-256 of each of the account's passwords but the newest.
     #[must_use]
     pub fn older_passwords(&self) -> &[[u8; 32]] {
         &self.passwords[..self.passwords.len().saturating_sub(1)]

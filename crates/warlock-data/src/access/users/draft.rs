@@ -1,4 +1,5 @@
-//! Applies the changes of one act. Only its beginning and its end take time for each user.
+//! Applies a batch of changes to the users. Only the start and the end of a batch take time
+//! proportional to the number of users.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::log::entry::User;
 /// [`Users`] that are being changed.
 #[derive(Debug)]
 pub struct UsersDraft {
-    /// Ordered by number. A deleted account leaves a gap.
+    /// The accounts, ordered by number. A deleted account leaves a gap.
     accounts: Vec<Option<Arc<Account>>>,
     by_name: HashIndex,
     newest: User,
@@ -35,7 +36,7 @@ impl UsersDraft {
         Self { accounts: accounts.into_iter().map(Some).collect(), by_name, newest, count, length }
     }
 
-    /// Applies a change, and returns the integer to reply in place of `OK`, if there is one.
+    /// Applies a change, and returns the integer to reply instead of `OK`, if there is one.
     ///
     /// # Errors
     /// The error reply. The caller must then discard the draft.
@@ -124,7 +125,7 @@ impl UsersDraft {
         self.accounts[self.position(name)?].as_deref()
     }
 
-    /// All users, oldest first.
+    /// Iterates over all users, oldest first.
     pub(in crate::access) fn iter(&self) -> impl Iterator<Item = &Account> {
         self.accounts.iter().flatten().map(Arc::as_ref)
     }

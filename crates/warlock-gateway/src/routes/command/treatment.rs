@@ -22,7 +22,8 @@ const ALONE: &str = "acl bgrewriteaof bgsave client cluster command config debug
     randomkey role save sentinel session.close session.list shutdown slowlog warlock";
 const ALONE_WITH_COUNT: &str = "hscan scan sscan zscan";
 
-/// The commands that run another one, each with its number of words in front of that command.
+/// The commands that run another one, each with the number of its arguments, including its name,
+/// that precede that command.
 const WRAPPERS: [(&str, usize); 3] =
     [("lock.guard", GUARD_LENGTH), ("session.once", 3), ("session.call", SESSION_CALL_LENGTH)];
 const GUARD_LENGTH: usize = 3;

@@ -1,4 +1,4 @@
-//! Records which cached scripts the visitors of apps have brought.
+//! Records which cached scripts the visitors of apps have added.
 //!
 //! The hidden hash `OWNERS` has the user and the accounted bytes of each such script, by its SHA-1.
 //! An app that exceeds its share loses its oldest scripts. All functions take a scope in the
@@ -18,11 +18,11 @@ use crate::keyspace::scope::Scope;
 
 /// The hash of the sources of all scripts.
 pub const SCRIPTS: &[u8] = b"SCRIPTS";
-/// The sorted set of the scripts that only `EVAL` has brought, by age.
+/// The sorted set of the scripts that only `EVAL` has cached, by age.
 pub const EVALUATED: &[u8] = b"EVALUATED";
 const OWNERS: &[u8] = b"OWNERS";
 
-/// What a script takes in those three beside its source.
+/// The bytes that a script takes in these three records, besides its source.
 const SCRIPT_BYTES: u64 = 384;
 
 #[derive(Clone, Copy, Debug, SchemaRead, SchemaWrite)]
@@ -32,7 +32,7 @@ pub(super) struct Owner {
 }
 
 /// Whether `EVAL` may cache a new script with a source of this `length`. The script of an app is
-/// charged to it, and replaces its oldest ones if necessary.
+/// charged to the app, and replaces the app's oldest scripts if necessary.
 pub fn admit(scope: &mut Scope<'_>, sha: &[u8], length: usize) -> Outcome<bool> {
     let (user, bytes) = (scope.state().user, SCRIPT_BYTES + length as u64);
     let account = scope.state().access.users.numbered(user);
@@ -49,7 +49,8 @@ pub fn admit(scope: &mut Scope<'_>, sha: &[u8], length: usize) -> Outcome<bool> 
     Ok(true)
 }
 
-/// Takes a script from its app, if it has one, because it was forgotten or loaded for good.
+/// Stops charging a script to its app, if it has one, because the script was evicted or loaded
+/// permanently.
 pub fn disown(scope: &mut Scope<'_>, sha: &[u8]) -> Outcome {
     let owners = scope.view::<Hash<'_>>(scope.key(OWNERS))?;
     let Some(Owner { user, bytes }) = owners.as_ref().and_then(|it| it.get(sha)).map(decode) else {
@@ -61,7 +62,7 @@ pub fn disown(scope: &mut Scope<'_>, sha: &[u8]) -> Outcome {
     Ok(())
 }
 
-/// Takes all scripts from their apps.
+/// Stops charging any script to an app.
 pub fn disown_all(scope: &mut Scope<'_>) -> Outcome {
     owned(scope)?.iter().try_for_each(|(sha, _)| disown(scope, sha))
 }

@@ -129,13 +129,13 @@ pub fn block(
     true
 }
 
-/// What a wait counts as in the quota of an app. Its record and the index each have a copy.
+/// The bytes that a wait counts in the quota of an app. Its record and the index each have a copy.
 fn accounted_bytes(entry: &[u8], keys: &[Vec<u8>]) -> u64 {
     let keys = keys.iter().map(|key| 64 + key.len()).sum::<usize>();
     2 * (128 + entry.len() + keys) as u64
 }
 
-/// The user of a wait, and what the wait counts as.
+/// The user of a wait, and the bytes that the wait counts in a quota.
 pub(crate) fn charge_of(waiter: &Waiter) -> (User, u64) {
     let mut spans = RequestSpans::default();
     let head = Entries::new(&waiter.entry).next(&mut spans).and_then(Result::ok);

@@ -89,7 +89,8 @@ fn end_subscription(scope: &mut Scope<'_>, client: Client, topic: Topic, name: &
     }
 }
 
-/// What a subscription counts as in the quota of an app: its record, and its entries in the index.
+/// The bytes that a subscription counts in the quota of an app: its record, and its entries in the
+/// index.
 pub const fn accounted_bytes(name: &[u8]) -> u64 {
     256 + 2 * name.len() as u64
 }

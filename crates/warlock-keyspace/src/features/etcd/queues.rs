@@ -1,4 +1,4 @@
-//! Reads single locks of etcd's recipe, and takes them from their holders.
+//! Reads single locks of etcd's recipe, and force-releases them.
 //!
 //! The locks have no index. A queue is found among the keys below its name, and a listing walks the
 //! keys that have a lease. The functions add the keys that they look at to `work`.
@@ -17,11 +17,12 @@ use crate::features::locks::Locks;
 use crate::keyspace::locks::changes::{EtcdMove, LockChange};
 use crate::keyspace::scope::Scope;
 
-/// A place among the keys that have a lease: the lease, and how many of its keys come before.
+/// A position among the keys that have a lease: the lease, and the number of its keys that precede
+/// the position.
 pub type LeasedPlace = (i64, u64);
 
-/// Ends the lease with this session, which takes its locks from it, and tells the history why.
-/// Returns whether nothing is left of the session.
+/// Revokes the lease of this session, which releases its locks, and records the reason in the
+/// history. Returns whether nothing is left of the session.
 pub fn force_lease(locks: &mut Locks<'_, '_>, session: u64, reason: &[u8]) -> Outcome<bool> {
     let first = locks.scope.state().lock_tally.changes.len();
     let is_done = locks.sweeps().close(session, reason)?;
@@ -36,7 +37,7 @@ pub fn force_lease(locks: &mut Locks<'_, '_>, session: u64, reason: &[u8]) -> Ou
 }
 
 impl Space {
-    /// A copy in which to look for locks. It has none during an import.
+    /// A copy of the etcd key space in which to look for locks. It is empty during an import.
     pub fn for_locks(scope: &mut Scope<'_>) -> Outcome<Self> {
         Ok(Self::stored(scope)?.filter(|it| it.head.import.is_none()).unwrap_or_default())
     }
@@ -58,7 +59,7 @@ impl Space {
         self.below(name).is_some_and(|keys| !keys.inspect(|_| *work += 1).any(is_ahead))
     }
 
-    /// The keys that have a lease, from a place on, each with its contender if it is one.
+    /// The keys that have a lease, from a position on, each with its contender if it is one.
     pub fn leased_from(
         &self,
         (lease, skipped): LeasedPlace,
@@ -80,7 +81,7 @@ impl Space {
         self.leased_from((lease, 0)).take_while(move |(at, _)| at.0 == lease).map(|(_, it)| it)
     }
 
-    /// The lease that the session with this number and name is, if it is one.
+    /// The id of the lease that the session with this number and name represents, if any.
     pub fn lease_of(&self, session: u64, name: &[u8]) -> Option<i64> {
         id_in(name).filter(|id| self.session_of(*id) == Some(session))
     }

@@ -60,7 +60,7 @@ impl Admission<'_, '_> {
         }
         locks.queues().stand(name, &claim.owner, Place::Admitted(number))?;
         claim.missing = claim.missing.map(|missing| missing.saturating_sub(1));
-        // A reprieve keeps a queued request in its place, but grants it nothing after its limit.
+        // A reprieve keeps a queued request at its position, but grants it nothing after its limit.
         let now_ms = locks.scope.moment.log_ms();
         let is_late = claim.deadline_ms.is_some_and(|ms| (1..=now_ms).contains(&ms));
         match (claim.missing, claim.client) {

@@ -31,7 +31,7 @@ struct Usage {
     count: u64,
     /// What those records count as.
     bytes: u64,
-    /// Present if the serials may have gaps. It is stored behind the record.
+    /// The window of serials, present if they may have gaps. It is stored after the record.
     #[wincode(skip)]
     window: Option<Window>,
 }
@@ -66,8 +66,8 @@ pub const MIXED_CALLS: CommandError = CommandError::refused(
 /// The record of an executed call.
 #[derive(Debug)]
 pub struct Kept {
-    /// A hash of all that a repeat has in common with it. If serials may have gaps, the upper half
-    /// is the serial.
+    /// A hash of everything that a repeat has in common with the call. If serials may have gaps,
+    /// the upper half is the serial.
     pub fingerprint: u128,
     /// Empty if it was too long.
     pub reply: Vec<u8>,

@@ -41,10 +41,11 @@ pub struct Claim {
     /// Who made it. It is stored behind the record.
     #[wincode(skip(default_val = User::ANONYMOUS))]
     pub user: User,
-    /// The period in which its job [runs once](super::Marks). It is stored behind the user.
+    /// The period in which the request's job [runs once](super::Marks). It is stored after the
+    /// user.
     #[wincode(skip)]
     pub period_ms: Option<u64>,
-    /// `ttl_ms` limits the hold: nothing extends the grant, which ends as overdue.
+    /// Whether `ttl_ms` limits the hold: nothing extends the grant, which ends as overdue.
     #[wincode(skip)]
     pub has_longest_hold: bool,
 }
@@ -71,8 +72,8 @@ impl Claim {
         Some(claim)
     }
 
-    /// What it counts as in the quota of an app: its record, and its entries in queues and indexes.
-    /// A queue may store an owner twice.
+    /// The bytes that the lock request counts in the quota of an app: its record, and its entries
+    /// in queues and indexes. A queue may store an owner twice.
     pub(super) fn accounted_bytes(&self) -> u64 {
         let names = self.names.iter().map(|name| NAME_BYTES + 2 * (name.len() + self.owner.len()));
         let channel = self.channel.as_ref().map_or(0, Vec::len);
@@ -229,11 +230,11 @@ impl Claims<'_, '_> {
     }
 }
 
-/// The bits of the last byte of a record. A claim without any of them lacks that byte.
+/// The bits of the last byte of a record. A lock request without any of them lacks that byte.
 const HAS_LONGEST_HOLD: u8 = 1;
 const HAS_PERIOD: u8 = 2;
 
-/// What a claim, and each of its names, takes beside the words in it.
+/// The bytes that a lock request, and each of its names, takes besides its strings.
 const CLAIM_BYTES: usize = 256;
 const NAME_BYTES: usize = 128;
 

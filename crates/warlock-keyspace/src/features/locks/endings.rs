@@ -198,7 +198,7 @@ impl Endings<'_, '_> {
     }
 }
 
-/// The key of the bucket that the locks of apps use in place of this one.
+/// The key of the bucket that the locks of apps use instead of this one.
 const fn key_for_apps([kind, high, low]: [u8; 3]) -> [u8; 3] {
     let number = ENDING_BUCKETS + u16::from_be_bytes([high, low]) % APP_ENDING_BUCKETS;
     let [high, low] = number.to_be_bytes();

@@ -23,7 +23,7 @@ pub enum Acquired {
     Token(u64),
     /// Its claim has this number.
     Waits(u64),
-    /// Its job has succeeded within the period.
+    /// The job of the request has succeeded within the period.
     Done,
     Nothing,
 }
@@ -56,7 +56,8 @@ impl<'a> Locks<'_, 'a> {
 }
 
 impl Grants<'_, '_> {
-    /// Grants a new claim, or has it wait if it may. A granted claim gets the time of its grant.
+    /// Grants a new lock request, or queues it if it may wait. A granted request gets the time of
+    /// its grant.
     pub fn acquire(&mut self, claim: &mut Claim, may_wait: bool) -> Outcome<Acquired> {
         if let Some(id) = claim.session {
             let session = self.locks.rights().own_session(id)?.ok_or(NO_SESSION)?;
@@ -92,7 +93,7 @@ impl Grants<'_, '_> {
         self.grant(token, claim, Some(waited_ms)).map(|()| token)
     }
 
-    /// Has a grant last for at least so long from now, but not beyond its longest hold.
+    /// Extends a grant to at least `ms` from now, but not beyond its longest hold.
     pub fn extend(&mut self, token: u64, claim: &mut Claim, ms: u64) -> Outcome {
         let old_ms = claim.deadline_ms;
         if !claim.has_longest_hold {
@@ -245,7 +246,8 @@ impl Grants<'_, '_> {
         self.locks.claims().replace(number, old.deadline_ms, new).map(|()| Acquired::Waits(number))
     }
 
-    /// A repeated request replaces the channel of its claim. Only a longer one needs room.
+    /// Charges the quota for the channel that a repeated request replaces. Only a longer one needs
+    /// free space.
     fn charge_channel(&mut self, old: &Claim, new: &Claim) -> Outcome {
         let [before, after] = [old, new].map(|it| it.channel.as_ref().map_or(0, Vec::len) as u64);
         let state = self.locks.scope.state_mut();
@@ -309,7 +311,7 @@ impl Grants<'_, '_> {
         Ok(())
     }
 
-    /// Has a claim be over, and leaves its removal to expiry.
+    /// Marks a lock request as over, and leaves its removal to expiry.
     pub(super) fn mark_over(&mut self, number: u64, claim: Claim) -> Outcome {
         let old_ms = claim.deadline_ms;
         let claim = Claim { deadline_ms: Some(0), client: None, ..claim };

@@ -1,8 +1,9 @@
 //! The marks of jobs that run once in a period.
 //!
-//! A claim with a period asks to run such a job. If its section commits, the lock keeps a *mark* of
-//! that success, and further claims with a period are skipped instead of granted. A mark counts in
-//! log time, as the deadline of a key does: no reprieve or outage postpones its end.
+//! A lock request with a period is a request to run such a job. If its section commits, the lock
+//! keeps a *mark* of that success, and further requests with a period are skipped instead of
+//! granted. A mark counts in log time, as the deadline of a key does: no reprieve or outage
+//! postpones its end.
 
 use std::collections::BTreeSet;
 
@@ -27,9 +28,9 @@ pub struct Mark {
     /// The log time of the grant.
     pub granted_ms: u64,
     pub period_ms: u64,
-    /// The claims up to this number have waited for the run.
+    /// The lock requests up to this number have waited for the run.
     last_waiter: u64,
-    /// The user of the run. It is stored behind the record.
+    /// The user of the run. It is stored after the record.
     #[wincode(skip(default_val = User::ANONYMOUS))]
     pub user: User,
 }
@@ -41,13 +42,14 @@ impl Mark {
         Some((name, Self::decode(&Text::of_item(item).bytes())?))
     }
 
-    /// The log time at which its period ends.
+    /// The log time at which the mark's period ends.
     #[must_use]
     pub const fn end_ms(&self) -> u64 {
         self.granted_ms + self.period_ms
     }
 
-    /// What it counts as in the quota of an app. That is less than its claim, which it replaces.
+    /// The bytes that the mark counts in the quota of an app. They are fewer than those of the lock
+    /// request that it replaces.
     pub(super) fn accounted_bytes(&self, name: &[u8]) -> u64 {
         (MARK_BYTES + self.owner.len() + 2 * name.len()) as u64
     }
@@ -75,7 +77,8 @@ impl Marks<'_, '_> {
         self.locks.records().decode(&key_of(name), Mark::decode)
     }
 
-    /// Records that the holder of `claim` has succeeded. Does nothing for a claim without a period.
+    /// Records that the holder of `claim` has succeeded. Does nothing for a request without a
+    /// period.
     pub fn set(&mut self, token: u64, claim: &Claim) -> Outcome {
         let Some(period_ms) = claim.period_ms.filter(|_| !mutant!(SuccessUnmarked)) else {
             return Ok(());
@@ -103,7 +106,7 @@ impl Marks<'_, '_> {
         Ok(Some(mark))
     }
 
-    /// Whether a claim is skipped, because its job is done. A claim that waits has a `number`.
+    /// Whether a lock request is skipped because its job is done. A waiting request has a `number`.
     #[inline]
     pub(super) fn covers(&mut self, claim: &Claim, number: Option<u64>) -> Outcome<bool> {
         let Some(period_ms) = claim.period_ms else { return Ok(false) };
@@ -113,7 +116,8 @@ impl Marks<'_, '_> {
             || number.is_some_and(|number| number <= mark.last_waiter))
     }
 
-    /// The mark that is removed next, and the log time of that. Only the applier knows it.
+    /// The mark that is removed next, and the log time at which it is due. Only the applier knows
+    /// it.
     pub(super) fn first_due(&mut self) -> Outcome<Option<(Vec<u8>, u64)>> {
         let has_any = self.locks.scope.state().lock_tally.marks > 0;
         if has_any { self.locks.records().first_of(DUE) } else { Ok(None) }
@@ -130,7 +134,7 @@ impl Marks<'_, '_> {
         Ok(())
     }
 
-    /// The marks of some users, with the names of their locks. It reads all records.
+    /// The marks of some users, with the names of their locks. Finding them reads all records.
     pub(super) fn of_users(&mut self, users: &BTreeSet<User>) -> Outcome<Vec<(Vec<u8>, Mark)>> {
         let mut found = Vec::new();
         if self.locks.scope.state().lock_tally.marks > 0 {
@@ -147,7 +151,7 @@ impl Marks<'_, '_> {
         self.locks.records().count(&[DUE])
     }
 
-    /// A mark counts as a lock of its user.
+    /// Updates the counts and quotas for a mark, which counts as a lock of its user.
     fn count(&mut self, name: &[u8], mark: &Mark, difference: i64) {
         let state = self.locks.scope.state_mut();
         state.lock_tally.marks = state.lock_tally.marks.strict_add_signed(difference);
@@ -161,7 +165,7 @@ fn key_of(name: &[u8]) -> Vec<u8> {
     [&[MARK], name].concat()
 }
 
-/// What a mark takes beside the words in it.
+/// The bytes that a mark takes besides its owner and name.
 const MARK_BYTES: usize = 256;
 
 /// Kinds of items.

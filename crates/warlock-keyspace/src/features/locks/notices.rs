@@ -1,4 +1,4 @@
-//! Reports the changes of a claim to blocked clients, streams, subscribers and the history.
+//! Reports the changes of a lock request to blocked clients, streams, subscribers and the history.
 
 use warlock_resp::mutant;
 
@@ -16,9 +16,9 @@ pub struct EndReport<'r> {
     pub cause: HoldEnd,
     /// The text that the holder has given with its release, or when it closed its session.
     pub reason: &'r [u8],
-    /// A command that names the session of the hold reports the end in its reply.
+    /// Whether a command that names the session of the hold reports the end in its reply.
     pub is_replied: bool,
-    /// The claim has waited, and another one has done its job meanwhile.
+    /// Whether the request has waited, and another one has done its job meanwhile.
     pub is_skipped: bool,
 }
 
@@ -68,7 +68,7 @@ impl Notices<'_> {
         self.state.lock_tally.changes.push(LockChange::Forcing(Box::new(forcing)));
     }
 
-    /// Reports the end of a claim that was not granted.
+    /// Reports the end of a lock request that was not granted.
     pub(super) fn withdrawn(&mut self, claim: &Claim, end: EndReport<'_>, has_timed_out: bool) {
         self.call(claim.client);
         if let Some(session) = self.streamed(claim, false) {
@@ -117,7 +117,7 @@ impl Notices<'_> {
         self.announce(claim, end.event(), Some(number));
     }
 
-    /// The session of a claim, if a stream on this node wants such a change of it.
+    /// The session of a lock request, if a stream on this node wants such a change of it.
     #[inline]
     fn streamed(&self, claim: &Claim, is_replied: bool) -> Option<u64> {
         claim.session.filter(|id| self.state.events.streams.wants(*id, is_replied))

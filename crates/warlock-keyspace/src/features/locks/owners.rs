@@ -1,4 +1,4 @@
-//! Finds the claims, marks and sessions of some users, to count or to end them.
+//! Finds the lock requests, marks and sessions of some users, to count or to end them.
 //!
 //! No index leads from a user to its records, so this reads all records if the users have any.
 
@@ -14,7 +14,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::app_usage::Resource;
 use crate::keyspace::locks::deadlines::Lease;
 
-/// Reports the accounted bytes of the claims, marks, sessions and kept replies of `users`.
+/// Reports the accounted bytes of the lock requests, marks, sessions and kept replies of `users`.
 pub(crate) fn count_held(
     keyspace: &Keyspace,
     users: &BTreeSet<User>,
@@ -44,8 +44,8 @@ pub(crate) fn count_held(
     done.expect(WHOLE);
 }
 
-/// Ends the claims and closes the sessions of `users`. They are over at once, and the next batches
-/// remove them. It also removes their marks.
+/// Ends the lock requests, closes the sessions and removes the marks of `users`. The requests and
+/// sessions are over at once, and the next batches remove them.
 pub(crate) fn end_held(keyspace: &mut Keyspace, users: &BTreeSet<User>) {
     let leases = leases_of(keyspace, users);
     let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| -> Outcome {

@@ -39,7 +39,7 @@ impl Session {
         Some(session)
     }
 
-    /// What a session with this name counts as in the quota of an app.
+    /// The bytes that a session with this name counts in the quota of an app.
     pub(super) const fn accounted_bytes(name: &[u8]) -> u64 {
         SESSION_BYTES + name.len() as u64
     }
@@ -239,7 +239,8 @@ impl Sessions<'_, '_> {
     }
 }
 
-/// What a session takes beside its name, with the items that list its claims and replies.
+/// The bytes that a session takes besides its name, including the items that list its lock requests
+/// and replies.
 const SESSION_BYTES: u64 = 512;
 
 /// Kinds of items.

@@ -9,7 +9,8 @@ use smallvec::SmallVec;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Window {
     lowest: u64,
-    /// One bit for each serial, beginning with the multiple of 8 at or below `lowest`.
+    /// A bitmap with one bit for each serial, beginning with the multiple of 8 at or below
+    /// `lowest`.
     executed: SmallVec<[u8; 24]>,
 }
 

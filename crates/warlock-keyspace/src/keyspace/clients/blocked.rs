@@ -137,7 +137,7 @@ impl QueueEntry {
         Self { db, hash, wanted, place: (0, 0) }
     }
 
-    /// Behind all others of the same queue.
+    /// The entry after all others of the same queue.
     pub(super) const fn back(self) -> Self {
         Self { place: (u64::MAX, u64::MAX), ..self }
     }

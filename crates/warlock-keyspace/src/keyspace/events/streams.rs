@@ -1,8 +1,8 @@
 //! The streams of sessions, which `SESSION.WATCH` opens.
 //!
-//! A stream is not part of the state. Its node registers it in the step that replies the requests
-//! of the session, and derives a change from each later step, so the stream has no gap. A node
-//! that skips slots, or has no memory for a change, closes the connections of its streams.
+//! A stream is not part of the state. Its node registers it in the step that replies with the
+//! requests of the session, and derives a change from each later step, so the stream has no gap. A
+//! node that skips slots, or has no memory for a change, closes the connections of its streams.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,10 +13,10 @@ use warlock_resp::ReplyWriter;
 use super::{Event, Events};
 use crate::keyspace::locks::changes::Forcing;
 
-/// The calls of `LOCK.FORCE` that are remembered for holders that a later batch removes.
+/// The number of calls of `LOCK.FORCE` that are remembered for holders that a later batch removes.
 const FORCINGS_MAX: usize = 64;
 
-/// One change of a session or of one of its lock requests. Fields that do not apply are empty.
+/// A change of a session or of one of its lock requests. Fields that do not apply are empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SessionChange {
     /// The id of the session.
@@ -46,7 +46,7 @@ pub struct KeyValues(pub Vec<(Vec<u8>, Option<Vec<u8>>)>);
 /// The keys that a waiting request has named with `READ`.
 #[derive(Clone, Debug)]
 pub struct GrantKeys {
-    /// Their database.
+    /// The database of the keys.
     pub db: usize,
     /// The keys.
     pub keys: Vec<Vec<u8>>,
@@ -59,20 +59,21 @@ pub struct Stream {
     pub connection: ConnectionId,
     /// The user who has opened the stream.
     pub user: User,
-    /// The stream leaves out what the commands of the session report in their replies.
+    /// Whether the stream leaves out what the commands of the session report in their replies.
     pub skips_replied: bool,
 }
 
-/// The streams of this node. One whose connection has closed stays until its session ends.
+/// The streams of this node. A stream whose connection has closed stays until its session ends.
 #[derive(Debug, Default)]
 pub struct Streams {
-    /// Oldest first.
+    /// The streams of each session, oldest first.
     by_session: BTreeMap<u64, Vec<Stream>>,
-    /// Newest first.
+    /// The recent calls of `LOCK.FORCE`, newest first.
     forcings: VecDeque<Forcing>,
-    /// By the session and the owner of the request. Only watched sessions have entries.
+    /// The keys to read with a grant, by the session and the owner of the request. Only watched
+    /// sessions have entries.
     grant_keys: BTreeMap<u64, BTreeMap<Vec<u8>, GrantKeys>>,
-    /// The number of those entries.
+    /// The number of entries in `grant_keys`.
     grant_keys_count: usize,
 }
 
@@ -101,7 +102,7 @@ impl SessionChange {
         Self { session, event, owner: owner.to_vec(), cause, ..Self::default() }
     }
 
-    /// An upper bound on its bytes, in memory and as a push.
+    /// An upper bound on the bytes of the change, in memory and as a push.
     #[must_use]
     pub const fn length(&self) -> usize {
         let values = if self.values.0.is_empty() { 0 } else { 2 * GRANT_VALUES_BYTES };

@@ -40,7 +40,7 @@ pub enum HoldEnd {
     SessionClosed,
     /// Somebody took it from its holder.
     Forced,
-    /// It outlasted the longest hold of its request.
+    /// The grant outlasted the longest hold of its request.
     Overdue,
 }
 
@@ -83,7 +83,7 @@ pub enum EtcdMove {
     Left {
         /// Where it stood.
         place: EtcdPlace,
-        /// Why. It is never `Expired`, `Forced` or `Overdue`.
+        /// The cause of the end. It is never `Expired`, `Forced` or `Overdue`.
         end: HoldEnd,
         /// The user of the step.
         by: User,

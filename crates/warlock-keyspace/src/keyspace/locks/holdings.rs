@@ -12,7 +12,7 @@ use crate::keyspace::state::State;
 
 #[derive(Debug, Default, PartialEq)]
 pub struct LockHoldings {
-    /// Claims and marks.
+    /// Lock requests and marks.
     pub(crate) claims: ByUser,
     /// Those of the claims that are not granted.
     pub(crate) queued: ByUser,
@@ -120,7 +120,7 @@ impl LockHoldings {
         self.kept_by_age.range((user, 0, 0)..=(user, u64::MAX, u64::MAX)).map(|(.., id)| *id)
     }
 
-    /// Whether `user` has any claim or session.
+    /// Whether `user` has any lock request or session.
     pub fn has_any(&self, user: User) -> bool {
         self.claims.of(user) + self.sessions.of(user) > 0
     }

@@ -27,7 +27,8 @@ const SHORT_REPLY_BYTES: usize = 16 * 1024;
 /// How much memory a node spends on replies from the log.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyLimits {
-    /// Bytes of one reply, of those of one batch, and of the events on their way to clients.
+    /// The limit on the bytes of one reply, of those of one batch, and of the events on their way
+    /// to clients.
     pub undelivered_bytes: usize,
     /// A reply of so many bytes is sent even if there is no room.
     pub always_bytes: usize,

@@ -138,7 +138,7 @@ pub(crate) enum Next {
     Close,
     /// Writes no reply, and runs the request again at this time.
     Retry(Instant),
-    /// Runs the request again when there is memory for a reply of at least so many bytes. No
+    /// Runs the request again when there is memory for a reply of at least this many bytes. No
     /// function returns it: the caller does, after it has taken the reply back.
     AwaitRoom(usize),
     /// Ends its subscriptions, tracking and monitoring.

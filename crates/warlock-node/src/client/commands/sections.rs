@@ -80,7 +80,7 @@ impl<'r> Commit<'r> {
         Ok(commit)
     }
 
-    /// What its entry asks of the log.
+    /// The resources that the commit's log entry needs.
     pub(crate) fn demand(&self, store: &Reader) -> Demand {
         const ARGUMENT_HEAD: usize = 16;
         const STOPS: usize = 512;
@@ -92,7 +92,8 @@ impl<'r> Commit<'r> {
         demand
     }
 
-    /// Its entry. A write that the node refuses does not enter the log, as it may hold a password.
+    /// Builds the log entry of the commit. A write that the node refuses does not enter the log, as
+    /// it may hold a password.
     fn transaction(&self, database: u8, store: &Reader) -> Transaction {
         let (mut transaction, mut refusal) = (Transaction::default(), Vec::new());
         match self.first_refusal(store) {

@@ -89,7 +89,8 @@ pub fn command_table() -> &'static [CommandSpec] {
 
 impl Command {
     /// Calls the function of a connection command, which appends its reply to `out`. A reply that
-    /// has no room is taken back, so a function with an effect must not have a long one.
+    /// exceeds the memory budget is taken back, so a function with an effect must not have a long
+    /// one.
     pub(crate) fn call(
         self,
         request: Request<'_>,

@@ -9,7 +9,7 @@ pub(super) struct Closing {
     fault: Option<Fault>,
     /// That has happened. The client may still be sending.
     was_at_fault: bool,
-    /// The connection closes at once, and nothing more is sent.
+    /// Whether the connection closes at once, and nothing more is sent.
     is_cut: bool,
 }
 

@@ -242,7 +242,7 @@ impl Connection {
         self.pipeline.output.check_progress(turn.now);
     }
 
-    /// Frees the memory that its unsent replies do not need.
+    /// Frees the memory that the connection's unsent replies do not need.
     pub fn release_memory(&mut self) {
         self.pipeline.output.release_memory();
     }
@@ -378,7 +378,7 @@ impl Connection {
         if output.is_draining(turn.now) { output.memory() } else { 0 }
     }
 
-    /// Whether it is a link of the gateway or the etcd API.
+    /// Whether the connection is a link of the gateway or the etcd API.
     #[must_use]
     pub const fn is_link(&self) -> bool {
         self.pipeline.state.login.origin().is_gateway

@@ -73,7 +73,8 @@ pub(crate) struct Pipeline {
     pub(super) closing: Closing,
     /// Why the first deferred request waits, or the next command of a transaction.
     reason: Option<Reason>,
-    /// Since when the deferred requests have waited for the node, against the request timeout.
+    /// The time since which the deferred requests have waited for the node. The request timeout
+    /// counts from it.
     held_since: Option<Instant>,
     /// Whether a request behind a held one has identified a client of Warlock.
     has_identified_early: bool,

@@ -159,7 +159,8 @@ impl Pushes<'_> {
         }
     }
 
-    /// Takes a change of a session, unless the connection has been reset since it asked for that.
+    /// Takes a change of a session, unless the connection has been reset since it opened the
+    /// stream.
     pub(super) fn on_streamed(&mut self, stream: Stream, change: &SessionChange, turn: &mut Turn) {
         if self.state.stream_user.is_none() || !self.follow_users(turn) {
             return;

@@ -37,7 +37,8 @@ pub(crate) enum Verdict {
     NeedsLog,
 }
 
-/// Shorter input has too few commands for prefetching to pay.
+/// The least input for which keys are prefetched. Shorter input has too few commands for
+/// prefetching to pay.
 const LOOKED_AHEAD_MIN: usize = 4 * "*2\r\n$3\r\nGET\r\n$4\r\n1234\r\n".len();
 
 /// Prefetches the keys of the reads at the start of `input`, unless they wait for a read index.

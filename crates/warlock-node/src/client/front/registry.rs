@@ -76,10 +76,10 @@ pub(crate) struct Names {
     pub(crate) library_version: String,
     /// The user as whom it has logged in.
     pub(crate) user: Option<String>,
-    /// The password with which it has logged in, also by way of a token.
+    /// The password with which the client has logged in, also by way of a token.
     pub(crate) password: Option<PasswordId>,
     pub(crate) is_tls: bool,
-    /// It is a shared link, and this is the login of its last caller.
+    /// Whether the connection is a shared link, so that this is the login of its last caller.
     pub(crate) is_shared: bool,
 }
 

@@ -31,7 +31,7 @@ pub(crate) struct Login {
     /// What the user was found by, while it has to be judged again at each version of the users:
     /// until it is confirmed, and always for the gateway, where each request shows it anew (G3).
     credential: Option<Box<Credential>>,
-    /// The password with which it has logged in, also by way of a token.
+    /// The password with which the client has logged in, also by way of a token.
     password: Option<PasswordId>,
     /// The login does not rest on a state that no master has confirmed (A2).
     is_confirmed: bool,

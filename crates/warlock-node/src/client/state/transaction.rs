@@ -39,7 +39,8 @@ pub(crate) struct TransactionState {
     selects: Option<u8>,
     /// How many `WATCH` commands it has sent to the log.
     registrations: u64,
-    /// The error of a command without room that was answered with `QUEUED`. `EXEC` replies it.
+    /// The out-of-memory error of a command that was answered with `QUEUED`. `EXEC` replies with
+    /// it.
     withheld_error: Option<String>,
     /// The error of a command that may pass when it is sent again.
     transient_error: Option<String>,
@@ -64,7 +65,7 @@ struct Open {
     database: u8,
     /// A command was refused, so `EXEC` will abort.
     is_doomed: bool,
-    /// A refused command is not among the queued ones.
+    /// Whether a refused command is missing from the queued ones.
     is_incomplete: bool,
     effect: Effect,
     /// A queued command on data is no renewal of a lease.
@@ -258,14 +259,16 @@ impl TransactionState {
         text
     }
 
-    /// Records that the last queued command has no room, which dooms the transaction.
+    /// Records that the last queued command is refused for lack of memory, which dooms the
+    /// transaction.
     pub(crate) fn note_out_of_memory(&mut self, withheld_error: Option<String>) {
         self.open.as_mut().expect(OPEN).is_doomed = true;
         self.withheld_error = self.withheld_error.take().or(withheld_error);
     }
 
-    /// Like [`end`](Self::end), for `SESSION.ONCE`. A doomed transaction may repeat an executed
-    /// one. If the log `checks_refused` ones, it therefore goes there, but only to find its reply.
+    /// Ends the transaction like [`end`](Self::end), for `SESSION.ONCE`. A doomed transaction may
+    /// repeat an executed one. If the log `checks_refused` ones, it therefore goes there, but only
+    /// to find its reply.
     ///
     /// # Errors
     /// The error reply.

@@ -17,9 +17,9 @@ pub(crate) struct MemoryBudget {
     /// What the last count has left of the share, and what was charged since.
     counted_room: usize,
     charged: usize,
-    /// Once so much is charged, the connections hold more than half of the share.
+    /// The charge from which the connections hold more than half of the share.
     crowded_from: usize,
-    /// This worker's part of what the gateway and the etcd API hold.
+    /// The worker's share of the memory that the gateway and the etcd API hold.
     of_apis: usize,
     /// When a reply last did not fit: for a Redis client, and for a link of those APIs.
     exhausted: [Option<Instant>; 2],
@@ -55,7 +55,7 @@ impl MemoryBudget {
         self.charged += length;
     }
 
-    /// Reserves room for a push to a connection with `pending` unsent bytes, if there is any.
+    /// Reserves memory for a push to a connection with `pending` unsent bytes, if there is any.
     pub(crate) const fn reserve_push(&mut self, pending: usize, length: usize) -> bool {
         let fits = length <= self.room() || pending + length <= BUFFER_RETAINED;
         if fits {
@@ -106,7 +106,8 @@ impl MemoryBudget {
         self.charged > self.counted_room
     }
 
-    /// Whether replies without room have added up, so that requests must wait for the next count.
+    /// Whether replies beyond the budget have added up, so that requests must wait for the next
+    /// count.
     #[inline]
     pub(crate) const fn is_overdrawn(&self) -> bool {
         self.charged.saturating_sub(self.counted_room) > REPLY_ALWAYS
@@ -121,7 +122,8 @@ impl MemoryBudget {
         self.counted_room.saturating_sub(self.charged)
     }
 
-    /// An API reserves memory for each reply that its link reads, so the link does not wait for it.
+    /// The memory that is free for a reply to this login. An API reserves memory for each reply
+    /// that its link reads, so the link does not wait for it.
     #[inline]
     fn reply_room(&self, login: &Login) -> usize {
         let of_apis = if login.origin().is_gateway { 0 } else { self.of_apis };

@@ -1,9 +1,9 @@
 //! Finds out whether the cluster is paused, before this node serves.
 //!
-//! A pause is confirmed without the members that are down, and a restart forgets it. So a node asks
-//! its peers after it has started, has been cut off, or has stood still. One answer of a peer that
-//! knows the pauses is enough. If no peer knows them, as after a restart of all, the node needs a
-//! master, and the answers of a majority and of every member that it hears.
+//! A pause is confirmed without the members that are down, and a restart forgets it. So a node
+//! queries its peers after it has started, has been cut off, or has stalled. One answer of a peer
+//! that knows the pauses is enough. If no peer knows them, as after a restart of all, the node
+//! needs a master, and the answers of a majority and of every member that it hears.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,17 +16,19 @@ use crate::api::queries::QueryId;
 /// A time that never comes.
 pub(crate) const FOREVER: Instant = Instant::from_nanos(u64::MAX);
 
-/// Stands for the node in the id of an inquiry's probes. No member has this number.
+/// The node number in the id of an inquiry's probes. No member has this number.
 const INQUIRER: u16 = 0;
 
-/// A host that runs is called more often, however short the lease is.
+/// The shortest gap between calls that counts as a stall. A running host is called more often,
+/// however short the lease is.
 const STANDSTILL_MIN: Span = Span::from_millis(250);
 
 #[derive(Debug)]
 pub(super) struct Inquiry {
-    /// `None` while this node knows the pauses.
+    /// The current round of probes; `None` while this node knows the pauses.
     round: Option<Round>,
-    /// If the host is not called again by then, its peers may have taken it for down.
+    /// The time by which the host must be called again. After that, its peers may have considered
+    /// it down.
     valid_until: Instant,
 }
 
@@ -83,7 +85,7 @@ impl Inquiry {
     ) {
         let asked = Instant::from_nanos(id.at);
         let Some(round) = self.round.as_mut() else { return };
-        // Every peer repeats its pauses unasked, which takes one more round trip.
+        // Every peer repeats its pauses without a request, which takes one more round trip.
         let is_informed = is_informed.or_else(|| {
             (*round.first_bare_answers.entry(from).or_insert(now) < asked).then_some(true)
         });
@@ -104,7 +106,7 @@ impl Inquiry {
         });
     }
 
-    /// Asks the other members, if this node does not know the pauses and could learn them.
+    /// Probes the other members, if this node does not know the pauses and could learn them.
     pub(super) fn probe(&self, at: &Situation<'_>, outbox: &mut Outbox) {
         if self.round.is_some() && is_in_touch(at) {
             let id = QueryId { node: INQUIRER, at: at.now.nanos() };
@@ -129,7 +131,7 @@ pub(super) const fn is_inquiry(id: QueryId) -> bool {
     id.node == INQUIRER
 }
 
-/// Whether a pause cannot be confirmed without this node.
+/// Whether this node is in contact with the cluster, so that no pause can be confirmed without it.
 fn is_in_touch(at: &Situation<'_>) -> bool {
     at.has_master || at.membership.is_quorum(|node| at.heard.contains(&node))
 }

@@ -46,9 +46,9 @@ impl Head {
 /// What a member knows of the pauses of the cluster.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PauseReport {
-    /// What is left of each pause that it follows.
+    /// The remaining time of each pause that the member follows.
     pub(super) in_force: Vec<(QueryId, Query)>,
-    /// The member can have missed no pause.
+    /// Whether the member cannot have missed a pause.
     pub(super) is_complete: bool,
 }
 

@@ -140,7 +140,7 @@ impl Queries {
         self.inquire(at)
     }
 
-    /// Asks the other members for the pauses in force, if this node may have missed one.
+    /// Queries the other members for the pauses in force, if this node may have missed one.
     pub(crate) fn inquire(&mut self, at: &Situation<'_>) -> Actions {
         self.inquiry.follow(at);
         self.inquiry.probe(at, &mut self.outbox);

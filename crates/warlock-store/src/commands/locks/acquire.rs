@@ -1,4 +1,4 @@
-//! `LOCK.ACQUIRE`: reads a request, and replies its grant or its wait.
+//! `LOCK.ACQUIRE`: parses a request, and grants the lock or makes the request wait.
 
 use smallvec::SmallVec;
 use warlock_data::base::limits::{LOCK_NAME_MAX, LOCK_TTL_MS_MAX, NAMES_PER_CLAIM, OWNER_MAX};
@@ -18,13 +18,14 @@ use crate::commands::{Outcome, refuse};
 const OPTIONS: [&str; 8] =
     ["PX", "SESSION", "SHARED", "PERMITS", "BLOCK", "QUEUE", "NOTIFY", "ALSO"];
 
-/// How a claim waits if it cannot be granted at once. Timeouts are in milliseconds; 0 is none.
+/// How a lock request waits if it cannot be granted at once. Timeouts are in milliseconds; 0 is
+/// none.
 #[derive(Clone, Copy, Debug)]
 enum Waiting {
     None,
-    /// Its client is blocked.
+    /// The client is blocked.
     Block(u64),
-    /// It stands in line without a client.
+    /// The request is queued without a blocked client.
     Queue(u64),
 }
 
@@ -90,7 +91,8 @@ const WRONG_READ: &str = "ERR READ needs SESSION, and cannot be combined with BL
 const WRONG_ONCE: &str =
     "ERR ONCE needs SESSION, and cannot be combined with SHARED, PERMITS, ALSO or BLOCK";
 
-/// Also returns the keys to read. `has_protocol` tells whether `HOLD`, `ONCE` and `READ` exist.
+/// Parses the lock request, how it waits, and the keys to read. `has_protocol` tells whether
+/// `HOLD`, `ONCE` and `READ` exist.
 fn parse_claim(mut args: Args<'_>, has_protocol: bool) -> Outcome<(Claim, Waiting, Vec<&[u8]>)> {
     let (mut names, owner) = (SmallVec::from_buf([args.next()?]), args.next()?);
     let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);

@@ -22,7 +22,7 @@ const LISTED_MAX: usize = 32;
 
 type Lock = (Kind, Rc<[u8]>);
 
-/// Who holds and waits: a session, or a claim that has none.
+/// A holder or waiter: a session, or a lock request without one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Party {
     Session(u64),
@@ -33,15 +33,16 @@ enum Party {
 struct Holder {
     party: Party,
     owner: Rc<[u8]>,
-    /// The number of its claim, if the lock is native.
+    /// The number of the holder's lock request, if the lock is native.
     claim: Option<u64>,
 }
 
-/// The locks behind one lock, beginning with it, each with the holder that waits for the next.
+/// A path in the wait-for graph that begins at one lock. Each lock comes with the holder that waits
+/// for the next.
 #[derive(Debug)]
 pub(super) struct Chain {
     steps: Vec<(Lock, Option<Rc<[u8]>>)>,
-    /// Whether the last one leads back to the first. `None` if the search has met its limit.
+    /// Whether the last lock leads back to the first. `None` if the search has met its limit.
     is_cycle: Option<bool>,
 }
 
@@ -58,7 +59,7 @@ pub(super) struct Chains<'v> {
 impl Chain {
     /// The entries that [`Self::write`] adds to a map.
     pub(super) const ENTRIES: usize = 2;
-    /// That of a lock which is on no cycle, because nobody waits for it.
+    /// The chain of a lock that is on no cycle because nobody waits for it.
     pub(super) const NONE: Self = Self { steps: Vec::new(), is_cycle: Some(false) };
 
     pub(super) fn write(&self, reply: &mut ReplyWriter<'_>) {
@@ -82,7 +83,7 @@ impl<'v> Chains<'v> {
         Self { etcd, visibility, holders: BTreeMap::new(), awaited: BTreeMap::new(), work: 0 }
     }
 
-    /// The shortest cycle through a lock, or else the way to the farthest lock behind it.
+    /// The shortest cycle through a lock, or else the path to the farthest lock that it leads to.
     pub(super) fn of(
         &mut self,
         locks: &mut Locks<'_, '_>,
@@ -90,7 +91,7 @@ impl<'v> Chains<'v> {
         name: &[u8],
     ) -> Outcome<Chain> {
         let (start, work) = ((kind, Rc::from(name)), self.work);
-        // Each lock, with the place of the lock before it, and the holder of that one.
+        // Each lock, with the index of the lock before it, and the holder of that one.
         let mut reached = vec![(start.clone(), None::<(usize, Rc<[u8]>)>)];
         let (mut seen, mut place, mut closing) = (BTreeSet::from([start.clone()]), 0, None);
         'search: while let Some((lock, _)) = reached.get(place).cloned() {
@@ -126,7 +127,7 @@ impl<'v> Chains<'v> {
         Ok(Chain { steps: steps.into_iter().rev().take(LISTED_MAX).collect(), is_cycle })
     }
 
-    /// The work that is left. Nothing more is read without any.
+    /// The remaining work budget. Nothing more is read once it is used up.
     fn left(&self) -> usize {
         to_usize(LOCK_CHAIN_WORK.saturating_sub(self.work))
     }
@@ -171,7 +172,8 @@ impl<'v> Chains<'v> {
             let claim = self.claim(locks, number)?.filter(|it| it.missing > Some(0));
             for name in claim.iter().flat_map(|it| &it.names) {
                 let lock = (Kind::Native, Rc::from(&name[..]));
-                // A claim for several names may be admitted at some of them. Holders are in order.
+                // A request for several names may be admitted at some of them. Holders are in
+                // order.
                 let holders = self.holders(locks, &lock)?;
                 if holders.binary_search_by_key(&Some(number), |it| it.claim).is_err() {
                     awaited.push(lock);
@@ -198,7 +200,7 @@ impl<'v> Chains<'v> {
         Ok(awaited)
     }
 
-    /// A claim that lasts, with the names that the user may see.
+    /// A lock request that has not expired, with the names that the user may see.
     fn claim(&mut self, locks: &mut Locks<'_, '_>, number: u64) -> Outcome<Option<Claim>> {
         if self.left() == 0 {
             return Ok(None);

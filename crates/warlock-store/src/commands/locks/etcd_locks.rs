@@ -50,7 +50,8 @@ impl EtcdLocks {
         self.space.queue(name, work).filter(|queue| self.shows(queue))
     }
 
-    /// Finds up to `most` locks, each at the key of its holder. Returns the place of the next page.
+    /// Finds up to `most` locks, each at the key of its holder. Returns the position of the next
+    /// page.
     pub(super) fn page(
         &self,
         from: LeasedPlace,

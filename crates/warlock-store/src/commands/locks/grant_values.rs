@@ -1,7 +1,8 @@
 //! The values that come with the grant of a request that names keys with `READ`.
 //!
 //! Values save the holder a round trip, and are no part of the state. Only the node of the client
-//! reads them. It leaves out any that it cannot give cheaply, and the client then asks for those.
+//! reads them. It leaves out any that it cannot give cheaply, and the client then reads those
+//! itself.
 
 use warlock_data::base::limits::{GRANT_KEYS_MAX, GRANT_READS_AT_ONCE, GRANT_VALUES_BYTES};
 use warlock_data::log::entry::User;
@@ -16,7 +17,7 @@ use crate::commands::{Outcome, refuse};
 
 /// Checks the keys of a request.
 pub(super) fn check_keys(keys: &[&[u8]]) -> Outcome {
-    // The check of rights takes these words for options, wherever they stand.
+    // The access check takes these names for options, at any position.
     let is_option =
         |key: &&[u8]| [&b"ALSO"[..], b"NOTIFY"].iter().any(|it| key.eq_ignore_ascii_case(it));
     if keys.len() > GRANT_KEYS_MAX {

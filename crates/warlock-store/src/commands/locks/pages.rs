@@ -53,12 +53,12 @@ const DECODED: u64 = 4;
 #[derive(Debug, Default)]
 struct Options {
     cursor: u64,
-    /// The scan has passed the native locks.
+    /// The position among the etcd locks, once the scan has passed the native ones.
     etcd_cursor: Option<LeasedPlace>,
     count: usize,
     pattern: Option<Pattern>,
     is_by_wait: bool,
-    /// It lists the names that have a mark, and not those that have claims.
+    /// Whether to list the names that have a mark, instead of those that have lock requests.
     is_marked: bool,
     has_info: bool,
     extras: Extras,
@@ -165,7 +165,7 @@ impl Names<'_> {
 /// What a reply tells about locks besides their requests.
 #[derive(Clone, Copy, Debug, Default)]
 struct Extras {
-    /// It concerns etcd locks.
+    /// Whether the reply covers etcd locks.
     has_etcd: bool,
     has_chains: bool,
 }
@@ -195,7 +195,8 @@ impl Extras {
     }
 }
 
-/// The native locks come first. The etcd locks follow them, with cursors of their own.
+/// Runs `LOCK.SCAN`. The native locks come first. The etcd locks follow them, with cursors of their
+/// own.
 fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (options, asker) = (Options::parse(step, true)?, step.scope.asker());
     let (visibility, extras) = (KeyVisibility::of_locks(asker.clone()), options.extras);

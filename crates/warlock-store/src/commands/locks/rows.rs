@@ -9,14 +9,14 @@ use warlock_resp::ReplyWriter;
 use super::{left_ms, shown};
 use crate::commands::{Outcome, reply_bytes, reply_entry_number, reply_number};
 
-/// Locks of two kinds may have the same name.
+/// The kind of a lock. A native lock and an etcd lock may have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Native,
     Etcd,
 }
 
-/// Some of the holders and waiters of a lock.
+/// A lock with some of its holders and waiters.
 #[derive(Debug)]
 pub(super) struct LockRow {
     pub(super) kind: Kind,
@@ -25,7 +25,7 @@ pub(super) struct LockRow {
     pub(super) requests: [Vec<RequestRow>; 2],
 }
 
-/// A claim with only the names that the user may see, or a contender for an etcd lock.
+/// A lock request with only the names that the user may see, or a contender for an etcd lock.
 #[derive(Debug)]
 pub(super) struct RequestRow {
     pub(super) owner: Vec<u8>,
@@ -83,7 +83,7 @@ impl LockRow {
 }
 
 impl RequestRow {
-    /// Those of the claims with these numbers whose time is not up.
+    /// The rows of the lock requests with these numbers, except those that have expired.
     pub(super) fn all(
         locks: &mut Locks<'_, '_>,
         numbers: &[u64],

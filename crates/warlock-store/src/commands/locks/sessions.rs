@@ -84,7 +84,7 @@ fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
     if has_time { step.reply_integer(step.scope.moment.log_ms().cast_signed()) } else { step.ok() }
 }
 
-/// Replies the requests of a session. The node of the client also begins the stream.
+/// Replies with the requests of a session. The node of the client also begins the stream.
 fn watch(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (id, mut args) = (parse_number(step.arg(1))?, step.args(2));
     let skips_replied = args.takes("NOLOOP");

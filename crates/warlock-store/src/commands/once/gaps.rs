@@ -27,7 +27,7 @@ const MISMATCH: &str = "MISMATCH this serial was used with other arguments, or b
 /// Reads the session, the serial and the lowest serial, which follow the name of the command.
 ///
 /// # Errors
-/// One of them, or `after`, is no number or out of order.
+/// One of these arguments, or `after`, is not a number or is out of order.
 pub fn parse_serial_with_gaps(request: Request<'_>, after: &[u8]) -> Result<Serial, CommandError> {
     let session = parse_number(request.arg(1).unwrap_or_default())?;
     let words = [request.arg(2).unwrap_or_default(), request.arg(3).unwrap_or_default(), after];
@@ -40,7 +40,8 @@ pub fn parse_serial_with_gaps(request: Request<'_>, after: &[u8]) -> Result<Seri
 }
 
 impl Call<'_> {
-    /// Has `execute` write the reply if the serial is unused, and else repeats the kept one.
+    /// Calls `execute` to write the reply if the serial is unused, and otherwise repeats the kept
+    /// reply.
     pub(super) fn answer_with_gaps<'a>(
         self,
         scope: &mut Scope<'a>,
@@ -81,7 +82,7 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// What has become of its serial, in a session that its user may use.
+    /// The status of the call's serial, in a session that the caller may use.
     pub(crate) fn status(self, scope: &mut Scope<'_>) -> Outcome<SerialStatus> {
         Locks::with(scope, |locks| {
             locks.rights().own_session(self.serial.session())?.ok_or(NO_SESSION)?;
@@ -89,7 +90,7 @@ impl Call<'_> {
         })
     }
 
-    /// The reply to a commit is an array already.
+    /// Writes a decided reply as an array. The reply to a commit is an array already.
     fn write_decided(self, bytes: &[u8], reply: &mut ReplyWriter<'_>) {
         if self.kind != CallKind::Commit {
             reply.array(1);

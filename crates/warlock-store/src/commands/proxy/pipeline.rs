@@ -373,7 +373,7 @@ impl Executor {
     }
 }
 
-/// Whether a command may be refused or postponed for lack of room, which only its own step does.
+/// Whether a command may be refused or postponed for lack of memory, which only its own step does.
 fn may_lack_memory(scope: &Scope<'_>, spec: &CommandSpec, request: &Request<'_>) -> bool {
     (scope.state().is_short() || scope.state().awaits_redis_size())
         && redis_size::is_enforced(scope.shared)

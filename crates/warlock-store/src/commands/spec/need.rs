@@ -40,7 +40,7 @@ impl CommandSpec {
         }
     }
 
-    /// Whether it may store what other keys hold.
+    /// Whether the command may store what other keys hold.
     pub(crate) fn copies_keys(&self) -> bool {
         matches!(self.name, "copy" | "bitop")
             || self.name.ends_with("store")

@@ -59,7 +59,7 @@ pub enum Property {
     Quits,
     /// It does not use up a preceding `CLIENT CACHING`.
     KeepsCaching,
-    /// It opens the stream of a session on its connection.
+    /// The command opens the stream of a session on its connection.
     OpensStream,
 }
 

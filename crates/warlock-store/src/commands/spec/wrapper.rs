@@ -40,7 +40,7 @@ impl CommandSpec {
         self.wrapper == Some(Wrapper::Guard)
     }
 
-    /// Whether it is `SESSION.ONCE` or `SESSION.CALL`.
+    /// Whether the command is `SESSION.ONCE` or `SESSION.CALL`.
     #[must_use]
     #[inline]
     pub const fn is_exactly_once(&self) -> bool {

@@ -47,7 +47,7 @@ impl CommandSpec {
         &self,
         request: &Request<'a>,
     ) -> impl Iterator<Item = Request<'a>> + use<'a> {
-        // No wrapper takes `SESSION.CALL`, and earlier feature versions do not know its words.
+        // No wrapper takes `SESSION.CALL`, and earlier feature versions do not know its arguments.
         let next = |inner: &Request<'a>| {
             lookup(inner.name()).filter(|it| it.wrapper != Some(Wrapper::Call))?.wrapped(inner)
         };

@@ -8,7 +8,7 @@ use crate::trio::{Trio, Who};
 
 const APP: Who = 21;
 
-/// Has leases contend for etcd locks, in this order.
+/// Makes leases contend for etcd locks, in this order.
 fn contend(trio: &mut Trio, contenders: &[(&str, u64)]) {
     for (name, lease) in contenders {
         trio.ask(11, &format!("ETCD.LEASE GRANT {lease} 900"));

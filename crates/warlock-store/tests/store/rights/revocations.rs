@@ -18,7 +18,7 @@ fn delete(name: &str) -> UsersChange {
     UsersChange::Delete(vec![name.to_owned()])
 }
 
-/// Creates so many users in one act, and deletes them in the next.
+/// Creates `count` users in one administrative change, and deletes them in the next.
 fn come_and_go(trio: &mut Trio, prefix: &str, count: usize) -> String {
     let names = Vec::from_iter((0..count).map(|it| format!("{prefix}{it}")));
     let created = names.iter().map(|it| UsersChange::Set { name: it.clone(), rules: Vec::new() });

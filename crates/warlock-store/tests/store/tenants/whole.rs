@@ -1,4 +1,4 @@
-//! A request that has no room is refused whole, and only while it has no room (T11).
+//! A request that exceeds a limit is refused whole, and only while it exceeds the limit (T11).
 
 use warlock_store::access::{Act, Change};
 use warlock_store::{Directive, FEATURE_VERSION, Scarcity};

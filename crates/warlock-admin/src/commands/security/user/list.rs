@@ -12,15 +12,15 @@ use crate::output::failure::Failure;
 /// Up to feature version 6, the revoked certificates are the rules of a user with this name.
 const NO_USER: &str = "revoked-certificates";
 
-/// Its JSON form is a public interface.
+/// A user in the output of `user list`. Its JSON form is a public interface.
 #[derive(Serialize)]
 struct Row {
     name: String,
     enabled: bool,
-    /// Any password logs it in.
+    /// Whether the user can log in with any password.
     nopass: bool,
     passwords: usize,
-    /// Its own rules, without further selectors.
+    /// The user's own key rules, without those of further selectors.
     keys: String,
     commands: String,
 }

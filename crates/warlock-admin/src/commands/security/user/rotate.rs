@@ -41,7 +41,7 @@ struct PasswordUse {
 struct PasswordClient {
     address: Option<String>,
     name: Option<String>,
-    /// `None` while it is connected.
+    /// The time since the client last used the password; `None` while it is connected.
     ago_ms: Option<u64>,
 }
 
@@ -80,7 +80,8 @@ pub(super) async fn rotate(
     Ok(())
 }
 
-/// Does what is missing of the new password and its file. Returns whether anything was.
+/// Adds the new password and writes its file, unless that is done already. Returns whether anything
+/// had to be done.
 async fn begin(
     name: &str,
     path: &Path,
@@ -162,7 +163,7 @@ async fn finish(request: &Rotation, path: &Path, operator: &Operator) -> Result<
     operator.ask(&removal).await.map(|_| true).map_err(repeatable)
 }
 
-/// The clients that use a password, and the members that cannot tell.
+/// Describes the clients that still use a password, and the members that cannot report theirs.
 async fn obstacles(
     (name, hash): (&str, &str),
     unused_for: Duration,
@@ -218,7 +219,7 @@ async fn silent_holders(
 }
 
 impl PasswordClient {
-    /// `None` if it has not used the password for long enough.
+    /// Describes the client, or returns `None` if it has not used the password for `unused_for`.
     fn describe(&self, unused_for: Duration) -> Option<String> {
         let address = self.address.as_deref().unwrap_or("another address");
         let name = self.name.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();

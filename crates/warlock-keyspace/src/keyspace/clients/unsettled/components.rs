@@ -10,16 +10,18 @@ use warlock_data::base::placement::Hasher;
 
 use crate::keyspace::clients::blocked::Waiter;
 
-/// Components are built anew once so many times as many keys were left as are awaited.
+/// The components are rebuilt once departed clients have had this many times as many keys as the
+/// waiting ones.
 const STALE_FACTOR: u64 = 4;
 
-/// Each component is named by the hash of one of its keys.
+/// The components of the keys. Each is named by the hash of one of its keys.
 #[derive(Debug, Default)]
 pub(super) struct Components {
-    /// A key that is missing is a component by itself.
+    /// The component of each key. A key without an entry is a component by itself.
     by_key: BTreeMap<u64, u64>,
     members: BTreeMap<u64, Arc<BTreeSet<u64>>>,
-    /// The keys of all clients that were connected, and of those among them that have left.
+    /// The numbers of keys of all clients that were connected, and of those among them that have
+    /// left.
     arrived: u64,
     departed: u64,
 }
@@ -46,12 +48,12 @@ impl Components {
         }
     }
 
-    /// Notes that a client with so many keys has left.
+    /// Notes that a client with this many keys has left.
     pub(super) const fn note_departure(&mut self, keys: usize) {
         self.departed += keys as u64;
     }
 
-    /// Whether the departures so far pay for a pass over so many blocked `clients`.
+    /// Whether enough clients have left to justify a rebuild for this many blocked `clients`.
     pub(super) const fn is_stale(&self, clients: u64) -> bool {
         self.departed > STALE_FACTOR * (self.arrived - self.departed + clients)
     }

@@ -141,7 +141,7 @@ impl Dependencies {
         self.nodes(key).filter_map(last).map(|((.., rank), _)| rank + 1).fold(0, u64::max)
     }
 
-    /// Each node that `key` depends on, with the lowest rank of its offers.
+    /// The nodes that `key` depends on, each with the lowest rank of its offers.
     fn lowest_ranks(&self, key: u64) -> impl Iterator<Item = (u16, u64)> {
         let first = move |from: Bound<Dependency>| {
             let (&(found, node, rank), _) = self.0.range((from, Bound::Unbounded)).next()?;

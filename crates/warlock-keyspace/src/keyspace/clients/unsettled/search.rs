@@ -7,11 +7,12 @@ use warlock_data::base::placement::Hasher;
 
 use crate::keyspace::clients::blocked::{BlockedClients, Link, QueueEntry, Waiter, Wanted};
 
-/// A search for the nearest keys ends after the clients that wait at so many keys in all.
+/// A search for the nearest keys ends after the clients that wait at this many keys in all.
 const NEAREST_KEYS: usize = 6;
-/// [`NEAREST_KEYS`] for an offer with a rank. Many are open at once, and are listed often.
+/// [`NEAREST_KEYS`] for an offer with a rank. Many such offers are open at once, and are listed
+/// often.
 const NEAREST_KEYS_RANKED: usize = 2;
-/// A search for the nearest keys takes so many keys of one client.
+/// A search for the nearest keys takes at most this many keys of one client.
 const NEAREST_KEYS_PER_CLIENT: usize = 32;
 
 const _: () = assert!(NEAREST_KEYS <= NEAREST_KEYS_PER_CLIENT);
@@ -23,13 +24,13 @@ pub(crate) struct Search {
     /// The hash of the key.
     pub(crate) key: u64,
     pub(crate) wanted: Wanted,
-    /// How many elements its clients take. Without a number, queues affect each other, so any
-    /// client of any key that is found may be served.
+    /// How many elements the clients of the queue take. Without a number, queues affect each other,
+    /// so any client of any key that is found may be served.
     pub(crate) elements: Option<u64>,
     pub(crate) hasher: Hasher,
 }
 
-/// How far a search goes. Both take the same path, so the nearest keys are a subset of all.
+/// How far a search goes. Both depths take the same path, so the nearest keys are a subset of all.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Depth {
     Nearest,
@@ -108,7 +109,7 @@ impl Search {
     }
 }
 
-/// How many clients of a queue are considered for so many elements.
+/// How many clients of a queue are considered for this many elements.
 pub(crate) fn takers(elements: u64) -> usize {
     usize::try_from(elements).unwrap_or(usize::MAX).min(RESERVING_CLIENTS_MAX)
 }

@@ -12,7 +12,7 @@ use crate::client::state::agenda::{Agenda, Item, Share};
 use crate::client::state::login::Login;
 use crate::client::worker::Turn;
 
-/// Stands in the reply to `EXEC` for that of a connection command.
+/// The error that replaces the reply of a connection command in the reply to `EXEC`.
 pub(crate) const TOO_LONG: &str = "ERR the command was executed, but the reply to EXEC would be \
                                    longer than client.output_bytes_max, or than \
                                    client.memory_max leaves: ask for less";

@@ -163,7 +163,7 @@ impl Pipeline {
         )
     }
 
-    /// Has a command send its transaction to the log, once the scheduler permits that.
+    /// Sends the transaction of a command to the log, once the scheduler permits that.
     fn enter_transaction(
         &mut self,
         (exec, request): (Command, Request<'_>),

@@ -96,7 +96,7 @@ impl Pipeline {
         turn.conditions.is_lagging().then(|| self.hold(turn)).flatten()
     }
 
-    /// Holds a request while the node catches up, and for the request timeout otherwise.
+    /// Holds a request while the node catches up, and otherwise for the request timeout.
     fn hold_handshake(&mut self, turn: &mut Turn) -> Option<Step> {
         if turn.shared.readiness.is_catching_up() {
             self.held_since = None;
@@ -158,8 +158,8 @@ impl Pipeline {
     }
 }
 
-/// Whether a pause holds a request, if it also `holds_reads` or not. It never holds the renewal of
-/// a lease: the lease runs on during the pause, so its holder would lose it.
+/// Whether a pause holds a request. `holds_reads` says whether it holds reads too. A pause never
+/// holds the renewal of a lease: the lease runs on during the pause, so its holder would lose it.
 #[cold]
 pub(super) fn is_held_by_pause(
     state: &ConnectionState,

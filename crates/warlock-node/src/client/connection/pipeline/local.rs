@@ -136,7 +136,7 @@ impl Pipeline {
         Step::Done
     }
 
-    /// Has a request wait as a read does until its reply of `length` bytes fits, or refuses it.
+    /// Makes a request wait, as a read does, until its reply of `length` bytes fits, or refuses it.
     #[cold]
     fn await_room(&mut self, length: usize, turn: &Turn) -> Step {
         let limits = &turn.front.limits;

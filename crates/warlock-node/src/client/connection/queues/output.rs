@@ -31,7 +31,7 @@ pub(crate) struct Output {
     sends_first: bool,
     /// Since when reads have found no room for their replies in the worker's memory.
     starved_since: Option<Instant>,
-    /// Bytes of the reply to a connection command that waits for such room.
+    /// Bytes of the reply to a connection command that waits for memory.
     awaited_room: Option<usize>,
 }
 
@@ -144,7 +144,7 @@ impl Output {
         self.starved_since.is_some_and(|since| now.since(since) < patience)
     }
 
-    /// Records the length of the reply that has found no room, so that it is not built again
+    /// Records the length of the reply that did not fit into memory, so that it is not built again
     /// before it fits.
     pub(crate) const fn await_room(&mut self, length: usize) {
         self.awaited_room = Some(length);
@@ -154,7 +154,7 @@ impl Output {
         self.awaited_room
     }
 
-    /// Records that the request which may have waited for room is answered.
+    /// Records that the request which may have waited for memory is answered.
     pub(crate) const fn end_wait_for_room(&mut self) {
         (self.starved_since, self.awaited_room) = (None, None);
     }
@@ -166,7 +166,8 @@ impl Output {
         }
     }
 
-    /// Also frees what was sent, if that is worth a copy of the rest. No reply may be under way.
+    /// Trims the buffers, and frees what was sent if that is worth a copy of the rest. No reply may
+    /// be under way.
     pub(crate) fn release_memory(&mut self) {
         if self.sent >= self.bytes.len() / 8 {
             self.bytes.drain(..mem::take(&mut self.sent));
@@ -219,8 +220,8 @@ impl Output {
     }
 }
 
-/// The bytes that count of a buffer. Every connection may keep a small one, of which only the
-/// content counts: otherwise idle clients would use up the limit.
+/// The bytes of a buffer that count towards the limit. Every connection may keep a small one, of
+/// which only the content counts: otherwise idle clients would use up the limit.
 pub(crate) const fn allocated(length: usize, capacity: usize) -> usize {
     if capacity > BUFFER_RETAINED { capacity } else { length }
 }

@@ -6,7 +6,7 @@ use crate::access::opening::{Closure, Until};
 /// Longer than the request timeout, and than the time for a login.
 const LONG: Span = Span::from_millis(60_000);
 
-/// Has the node replay a log whose next slot has this change of a user.
+/// Makes the node replay a log whose next slot has this change of a user.
 fn replay(desk: &mut Desk, change: &str) {
     let (slot, mut entries) = (Slot::new(desk.turn.shared.store.next_slot()), Vec::new());
     Directive::Admin(&Act::of_node("", vec![user_change(change)]).encode()).encode(&mut entries);
