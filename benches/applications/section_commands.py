@@ -7,7 +7,7 @@ from typing import Any
 import hiredis
 from hiredis import Reader, ReplyError
 
-# The type hints of hiredis allow only one word.
+# The type hints of hiredis allow only one argument.
 pack_command: Callable[[Any], bytes] = hiredis.pack_command
 
 OPEN_SESSION = pack_command(("SESSION.OPEN", 3_600_000))

@@ -104,7 +104,7 @@ func (a *acquisition) request(ctx context.Context) error {
 	s.mutex.Lock()
 	lock.mustRepeat, lock.route = false, nil
 	// A node delays a request that only queues, and the holder's reads must not wait behind that. A
-	// short wait has less patience with a node than the stream has.
+	// short wait has a shorter timeout for a node than the stream has.
 	if s.contenders[lock.name()] > 1 && a.remaining(ctx) > 2*s.cluster.silence {
 		lock.route = s.stream
 	}
@@ -199,7 +199,7 @@ func (a *acquisition) await(ctx context.Context) bool {
 	for lock, s := a.lock, a.lock.session; ; {
 		s.mutex.Lock()
 		isWanted, mustRepeat := s.lastsLocked() && !lock.isDone, lock.mustRepeat
-		// A grant that is overdue already is reported as lost, and not asked for again.
+		// A grant that is overdue already is reported as lost, and not requested again.
 		isOverdue := lock.granted != 0 && lock.granted <= lock.ended && lock.endCause == overdue
 		isGranted := isWanted && (lock.granted > lock.ended || isOverdue)
 		if isGranted {

@@ -8,7 +8,7 @@ import (
 const (
 	// serialWindow is how far the cluster lets a serial be ahead of the lowest one.
 	serialWindow = 4096
-	// callsMax limits the calls under way, so that their repeats cannot bury a slow cluster.
+	// callsMax limits the calls under way, so that their repeats cannot overload a slow cluster.
 	callsMax = 128
 )
 
@@ -95,7 +95,7 @@ func (s *serials) areSettled() bool {
 	return s.lowest == s.next && s.unknown < s.confirmed
 }
 
-// execute has the cluster execute a command exactly once. The reply may be an error.
+// execute runs a command on the cluster exactly once. The reply may be an error.
 func (s *Session) execute(ctx context.Context, inner command) (any, error) {
 	outcome, err := s.call(ctx, func(serial, lowest string) command {
 		return inner.inside("SESSION.CALL", s.id, serial, lowest, "0")

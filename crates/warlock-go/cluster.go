@@ -21,7 +21,7 @@ const (
 type cluster struct {
 	dialer  *dialer
 	timeout time.Duration
-	silence time.Duration // How long a node may be silent before another one is asked.
+	silence time.Duration // How long a node may be silent before another one is tried.
 	// onSilence is told of a node that hangs, because the stream may be at the same node.
 	onSilence func()
 	ctx       context.Context // Ends when the cluster is closed.

@@ -39,7 +39,8 @@ type connection struct {
 	// silence counts ticks and not time, so a pause of this process does not blame the node.
 	silence atomic.Int64
 
-	// Only the reader uses these. The preview decodes what has arrived, and so cannot block.
+	// The input buffers, which only the reader uses. The preview decodes what has arrived, and so
+	// cannot block.
 	input, preview *bufio.Reader
 	arrived        bytes.Reader
 

@@ -27,7 +27,7 @@ var (
 	headingLine = regexp.MustCompile(`^\[(ca|certificate|key)]$`)
 )
 
-// A login says how to enter any node.
+// A login holds the credentials and TLS settings for any node.
 type login struct {
 	user, password string
 	tls            *tls.Config

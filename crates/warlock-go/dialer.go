@@ -13,7 +13,7 @@ import (
 const (
 	// headStart is how long an endpoint is tried before the next one is tried as well.
 	headStart = 250 * time.Millisecond
-	// An endpoint rests after a failure, and longer after a rejection.
+	// An endpoint is not dialed for a while after a failure, and for longer after a rejection.
 	redialDelay, rejectedDelay = 100 * time.Millisecond, time.Second
 	failuresMax                = 1024
 )

@@ -32,7 +32,7 @@ func (c *Client) Leader(ctx context.Context, election string) (Leader, error) {
 }
 
 // Observe calls report with the leader of an election, and again after each change that it sees.
-// Observe asks four times a second, and outlasts outages. The result is the first other error: of
+// Observe polls four times a second, and outlasts outages. The result is the first other error: of
 // report, of the context, or of the cluster.
 func (c *Client) Observe(ctx context.Context, election string, report func(Leader) error) error {
 	for last := (Leader{Token: -1}); ctx.Err() == nil; pause(ctx, observeInterval, nil) {

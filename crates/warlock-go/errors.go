@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Test for these with errors.Is. A call that a cancelled context has ended matches
-// context.Canceled, and neither ErrBusy nor ErrUnavailable. After the deadline of a context, the
-// error matches context.DeadlineExceeded as well as one of these.
+// The errors of this package. Test for them with errors.Is. A call that a cancelled context has
+// ended matches context.Canceled, and neither ErrBusy nor ErrUnavailable. After the deadline of a
+// context, the error matches context.DeadlineExceeded as well as one of these.
 var (
 	// ErrBusy means that the wait for a lock has ended without it. See BusyError.
 	ErrBusy = errors.New("warlock: the lock is busy")

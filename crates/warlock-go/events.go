@@ -10,7 +10,7 @@ import (
 // EventKind tells what has happened to a lock.
 type EventKind string
 
-// Each grant is followed by one release or one loss.
+// The kinds of events. Each grant is followed by one release or one loss.
 const (
 	Granted  EventKind = "granted"
 	Released EventKind = "released"

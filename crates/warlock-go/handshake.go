@@ -12,7 +12,7 @@ import (
 
 const (
 	featureVersion = 7
-	// helloInterval is how often a connection in use asks for the members again.
+	// helloInterval is how often a connection in use requests the list of members again.
 	helloInterval = 30 * time.Second
 )
 

@@ -20,7 +20,7 @@ type hold struct {
 	session *Session
 	options lockOptions
 	owner   string
-	began   instant       // When the application has asked for the lock.
+	began   instant       // When the application has requested the lock.
 	changed chan struct{} // Wakes the waiter.
 	route   *connection   // The stream if the request went there, so a cancellation follows it.
 	settled int64         // The result of settledBelow before the request.
@@ -45,7 +45,7 @@ type hold struct {
 	isReported     bool    // Whether the hook has heard of the grant, and not of its end.
 }
 
-// err returns nil while the lock is held. It reads the clock.
+// err returns nil while the lock is held. The check reads the clock.
 func (h *hold) err() error {
 	h.session.mutex.Lock()
 	defer h.session.mutex.Unlock()
@@ -110,7 +110,8 @@ func (h *hold) takeValue(command command) (value any, isKnown bool) {
 	return value, isKnown
 }
 
-// release frees the lock, and returns its loss. The holder of a lock that lasts is told why.
+// release frees the lock, and returns its loss. If the lock is still held, its holder gets why as
+// the cause.
 func (h *hold) release(why loss, timeout time.Duration) loss {
 	isFirst, before := h.beginRelease(why)
 	if !isFirst {
@@ -122,7 +123,7 @@ func (h *hold) release(why loss, timeout time.Duration) loss {
 	return before
 }
 
-// beginRelease tells work that still runs, before the lock is freed.
+// beginRelease signals any work that still runs, before the lock is freed.
 func (h *hold) beginRelease(why loss) (isFirst bool, _ loss) {
 	h.session.mutex.Lock()
 	defer h.session.mutex.Unlock()
@@ -233,7 +234,8 @@ func (h *hold) checkLocked() {
 	}
 }
 
-// checkHoldLocked counts the longest hold from the grant in the log, however late it was heard of.
+// checkHoldLocked counts the longest hold from the grant in the log, however late the client has
+// learned of the grant.
 func (h *hold) checkHoldLocked() {
 	if s := h.session; h.token != 0 && h.options.maxHold != forever {
 		granted := s.renewed + time.Duration(h.grantTime-s.logTime)*time.Millisecond

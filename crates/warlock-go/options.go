@@ -39,7 +39,7 @@ func (c *Client) lockOptions(name string, options []LockOption) lockOptions {
 // Shared takes a read lock, which excludes only other kinds of holders.
 func Shared() LockOption { return func(o *lockOptions) { o.isShared = true } }
 
-// Permits takes one of so many permits of a semaphore.
+// Permits takes one permit of a semaphore that has count permits.
 func Permits(count int) LockOption { return func(o *lockOptions) { o.permits = &count } }
 
 // Also takes further names under the same token: all of them, or none.
@@ -53,8 +53,8 @@ func Also(names ...string) LockOption {
 	}
 }
 
-// Reads has the values of string keys come with the grant. The first GET of each then needs no
-// round trip.
+// Reads requests the values of string keys together with the grant. The first GET of each then
+// needs no round trip.
 func Reads(keys ...string) LockOption {
 	return func(o *lockOptions) { o.reads = append(o.reads, keys...) }
 }
@@ -65,8 +65,8 @@ func Wait(limit time.Duration) LockOption {
 	return func(o *lockOptions) { o.wait = longer(0, limitOf(limit)) }
 }
 
-// MaxHold makes the lock count as lost so long after its grant. A tenth of the TTL later, the
-// cluster frees it.
+// MaxHold makes the lock count as lost once limit has passed since its grant. A tenth of the TTL
+// later, the cluster frees it.
 func MaxHold(limit time.Duration) LockOption {
 	return func(o *lockOptions) { o.maxHold = limitOf(limit) }
 }

@@ -15,7 +15,7 @@ type Section struct {
 	writes  []command
 	reads   []command // Under a semaphore of several permits, the commit is checked against them.
 	refusal error     // The error of a refused write, which forbids the commit.
-	// The keys of the first writes, which the cluster is asked for only before a read.
+	// The keys of the first writes, which are requested from the cluster only before a read.
 	keys          map[string]bool
 	resolved      int
 	writesAllKeys bool
@@ -114,7 +114,7 @@ func (s *Section) admitRead(ctx context.Context, read command) error {
 	return nil
 }
 
-// overlapsWrites asks for the keys of the read and of the new writes. Nil stands for all keys.
+// overlapsWrites requests the keys of the read and of the new writes. Nil stands for all keys.
 func (s *Section) overlapsWrites(ctx context.Context, read command) (bool, error) {
 	commands := []command{read.inside("LOCK.GETKEYS")}
 	for _, write := range s.writes[s.resolved:] {

@@ -133,7 +133,8 @@ func (s *Session) lastsLocked() bool {
 	return s.loss.reason == ""
 }
 
-// use delays the end for being idle, with keep for ever. The result is whether the session lasts.
+// use postpones the idle timeout of the session, for ever if keep is set. The result is whether the
+// session lasts.
 func (s *Session) use(keep bool) bool {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()

@@ -117,7 +117,7 @@ func (s *Session) untilRenewalLocked() time.Duration {
 	return s.renewed + shorter(s.client.ttl/3, renewalIntervalMax) - now()
 }
 
-// requestRenewal has a renewal sent after the instant that it returns.
+// requestRenewal causes a renewal to be sent after the instant that it returns.
 func (s *Session) requestRenewal() instant {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()

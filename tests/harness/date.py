@@ -18,6 +18,6 @@ class Date:
         self.wrapper: list[object] = ["env", f"LD_PRELOAD={library}", f"DATE_OFFSET={self._file}"]
 
     def shift(self, seconds: int) -> None:
-        """From now on, the date is so far ahead of the machine's."""
+        """Sets the date this many seconds ahead of the machine's."""
         with self._file.open("r+b") as file:
             file.write(struct.pack("q", seconds))

@@ -24,7 +24,7 @@ class NameServer:
         (folder / "resolv.conf").write_text(f"nameserver {host}\noptions timeout:30 attempts:5\n")
         (folder / "nsswitch.conf").write_text("hosts: files dns\n")
         mounts = "".join(f'mount --bind "$0/{it}.conf" /etc/{it}.conf && ' for it in FILES)
-        # The start of a command line whose program asks this server.
+        # The start of a command line whose program queries this server.
         self.wrapper: list[object] = ["unshare", "--mount", "sh", "-c", f'{mounts}exec "$@"']
         self.wrapper.append(folder)
         threading.Thread(target=self._serve, daemon=True).start()

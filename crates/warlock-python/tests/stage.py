@@ -46,7 +46,7 @@ class Stage:
     def cast(
         self, node: int | None = None, clients: Iterable[str] = CLIENTS, **settings: Any
     ) -> list[Actor]:
-        """Each client is given one node. By default it finds the others."""
+        """Starts actors that are each given one node. By default they find the others."""
         ports = {it: port_of(it, node or self.cluster.nodes[0]) for it in clients}
         return [self.actor(it, f"127.0.0.1:{ports[it]}", discover=None, **settings) for it in ports]
 
@@ -83,13 +83,13 @@ class Stage:
         self.cluster.call("LOCK.RELEASE", actor.name, self.rival(actor))
 
     def queue(self, actor: Actor, request: str = "request") -> None:
-        """Has the actor wait behind the rival."""
+        """Makes the actor wait behind the rival."""
         self.await_rival(actor)
         actor.do(request)
         self.cluster.await_waiters(actor.name, 1)
 
     def life_ms(self, actor: Actor) -> int:
-        """From the grant to the expiry, so each renewal adds to it."""
+        """The time from the grant to the expiry, which each renewal extends."""
         holders = self.cluster.holders(actor.name)
         assert holders, (actor, "has lost its lock")
         return int(holders[0]["age"] + holders[0]["ttl"])
@@ -119,7 +119,7 @@ class Stage:
         return list(zip(holders, waiters, strict=True))
 
     def hand_over(self, pairs: list[tuple[Actor, Actor]]) -> None:
-        """Each holder still has its lock, and each waiter its position."""
+        """Checks that each holder still has its lock, and each waiter its position."""
 
         def one(holder: Actor) -> None:
             assert holder.counts("2") and holder.ask("held") == "true", holder

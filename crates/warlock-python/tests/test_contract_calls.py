@@ -33,7 +33,7 @@ def test_reply_lost_and_nothing_left_behind(solo: Stage) -> None:
 
 
 def test_no_write_of_unknown_outcome_follows_a_guarded_read(solo: Stage) -> None:
-    """One session serves for all calls, however many are under way or unknown."""
+    """A single session serves all calls, however many are under way or unknown."""
 
     def one(actor: Actor) -> None:
         relay = relays[actor]

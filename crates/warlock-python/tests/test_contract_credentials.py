@@ -40,7 +40,10 @@ def encoded(text: str, encoding: str) -> str:
 
 
 def valid_files(ca: str, other: str, issued: str) -> dict[str, str]:
-    """Only `ca` has signed the certificate of the node. `issued` is the output of `cert issue`."""
+    """Builds valid files. Only `ca` has signed the node's certificate.
+
+    `issued` is the output of `cert issue`.
+    """
     certificate, key = split_key(issued)
     forms = {
         "plain": ca,

@@ -16,7 +16,7 @@ OWN_NODES = [Cluster.master, Cluster.follower][: 2 if IS_FULL else 1]
 @pytest.mark.parametrize("own_node", OWN_NODES)
 def test_master_killed(cluster: Cluster, stage: Stage, own_node: Callable[[Cluster], int]) -> None:
     pairs = stage.line_up(own_node(cluster))
-    # The waiters are too slow to ask again before their turn could pass.
+    # The waiters are too slow to repeat their requests before their turn could pass.
     with frozen(*(waiter.pid for _, waiter in pairs)):
         cluster.kill(cluster.master())
         cluster.master()

@@ -88,7 +88,7 @@ def test_longest_hold(solo: Stage) -> None:
 
 
 def test_the_longest_hold_counts_from_a_grant_that_is_heard_late(solo: Stage) -> None:
-    """With this TTL, the server frees the lock long after the holder has heard of the grant."""
+    """The long TTL makes the server free the lock well after the holder learns of the grant."""
 
     def one(actor: Actor) -> None:
         solo.queue(actor)

@@ -28,7 +28,7 @@ def run(stage: Stage, actor: Actor, word: str = "count", period: float = PERIOD)
 
 
 def line_up(stage: Stage, runner: Actor, *waiters: Actor, period: float = PERIOD) -> Path:
-    """Has one actor run the job and others wait. Returns the file that ends the run."""
+    """Makes one actor run the job and others wait. Returns the file that ends the run."""
     verdict = begin(stage, runner, period=period)
     eventually(lambda: stage.cluster.holders(runner.name))
     for waiter in waiters:

@@ -28,12 +28,12 @@ REQUEST_BYTES_MAX = 8 * 1024
 UNANSWERED_MAX = 128
 # If a woken caller takes longer to run, as beside a thread that computes, all others are woken.
 PASS_SECONDS_MAX = 0.002
-# In place of a reply.
+# The placeholder for a reply that has not arrived.
 PENDING = object()
 
 
 class Exchange:
-    """One request and its reply."""
+    """A request and its reply."""
 
     __slots__ = ("reply", "request", "wake")
 
@@ -50,7 +50,7 @@ def wake_all(exchanges: Iterable[Exchange]) -> None:
 
 
 class Channel(ABC):
-    """Its creator opens a connection for it, and then calls `start` or `fail`."""
+    """A shared connection. Its creator connects, and then calls `start` or `fail`."""
 
     connection: Connection
 
@@ -61,7 +61,7 @@ class Channel(ABC):
         self.opened = Signal()
         self._unsent: deque[Exchange] = deque()
         self._unanswered: deque[Exchange] = deque()
-        # Nobody waits for these locks: who finds one taken leaves the work to its holder.
+        # Nobody waits for these locks: a caller that finds one taken leaves the work to its holder.
         self._sending, self._receiving = new_lock(), new_lock()
         self._busy_since = 0.0  # When a request was last sent to a node that owed no reply.
         self.is_retired = False
@@ -234,7 +234,7 @@ class ThreadChannel(Channel):
                 self._pass_on()
 
     def _poller(self, descriptor: int) -> Callable[[float], object]:
-        """A function that waits so many milliseconds for input, and tells if there is any."""
+        """A function that waits some milliseconds for input, and returns whether there is any."""
         return poller(descriptor)
 
     def _follow(self, exchange: Exchange, seconds: float) -> bool:
@@ -276,13 +276,13 @@ class ThreadChannel(Channel):
                     return
 
     def _take_over(self) -> None:
-        """Does the work of callers that stand still, such as one that runs a signal handler."""
+        """Does the work of callers that are stalled, such as one that runs a signal handler."""
         self._pass_on()
         self.receive()
 
 
 class GreenletChannel(ThreadChannel):
-    """For the greenlets of one thread."""
+    """A channel for the greenlets of one thread."""
 
     def _poller(self, descriptor: int) -> Callable[[float], object]:
         return lambda milliseconds: greenlets.ready(descriptor, milliseconds / 1000)
@@ -294,7 +294,7 @@ class GreenletChannel(ThreadChannel):
 
 
 class TaskChannel(Channel):
-    """For the tasks of one event loop. The channel keeps no reference to the loop, its owner."""
+    """A channel for the tasks of one event loop. It keeps no reference to the loop, its owner."""
 
     def __init__(self, attempt_timeout: float) -> None:
         super().__init__(attempt_timeout)

@@ -28,7 +28,7 @@ IDLE_UNCHECKED, IDLE_MAX = 0.01, 60.0
 
 
 def transaction_outcome(replies: list[Any]) -> Any:
-    """The last reply of a transaction, with the cause in place of an EXECABORT."""
+    """The last reply of a transaction, with the cause instead of an EXECABORT."""
     last = replies[-1]
     cause = next(filter(is_error, replies[:-1]), None)
     if cause and is_error(last, "EXECABORT"):
@@ -75,7 +75,7 @@ class Cluster:
         self._is_closed = False
 
     def retry(self, timeout: float | None = None) -> Retry:
-        """For a request that is repeated for so many seconds, or for the client's timeout."""
+        """The retry state of a request that is repeated for `timeout`, or the client's timeout."""
         return Retry(now() + (self.timeout if timeout is None else timeout))
 
     async def query(self, runtime: Runtime, *command: bytes | str | int) -> Any:
@@ -150,7 +150,7 @@ class Cluster:
     async def _open_channel(
         self, runtime: Runtime, lane: Lane, node: Node, retry: Retry
     ) -> Channel:
-        """Of the callers that need a new channel, one connects for all."""
+        """Opens a new channel. Of the callers that need one, a single caller connects for all."""
         self._check_process()
         scheduler, timeout = runtime.scheduler(), retry.timeout(self.attempt_timeout, now())
         own = channel_class(scheduler)(self.attempt_timeout)

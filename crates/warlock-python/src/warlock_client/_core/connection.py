@@ -1,4 +1,4 @@
-"""One connection to a node.
+"""A connection to a node.
 
 redis-py's connections are either blocking or bound to one event loop. This one has a non-blocking
 socket, so threads and tasks share one implementation. TLS works on buffers, because gevent and
@@ -33,7 +33,7 @@ class Target(NamedTuple):
 
 
 class Connection:
-    """A `timeout` in its methods is the number of seconds of silence that is a failure."""
+    """A connection. A `timeout` in its methods is the seconds of silence that count as failure."""
 
     def __init__(self, node: Node, target: Target) -> None:
         self.node, self.target = node, target
@@ -127,7 +127,7 @@ class Connection:
             raise Rejected(text) from None
 
     def receive_replies(self) -> list[Any]:
-        """As `receive`, but pushes go to `pushes`."""
+        """Receives like `receive`, but appends pushes to `pushes`."""
         replies: list[Any] = []
         for message in self.receive():
             (self.pushes if type(message) is Push else replies).append(message)
@@ -154,7 +154,7 @@ class Connection:
 
 
 def inherited() -> ConnectionError:
-    """A greenlet that waited during a fork runs on in the child."""
+    """The error for a greenlet that waited during a fork, and runs on in the child."""
     return ConnectionError("the connection belongs to the parent process")
 
 

@@ -37,7 +37,7 @@ class Contender:
 
     session: Session
     request: Request
-    fence: tuple[bytes, bytes]  # The name and the token, as words of a command.
+    fence: tuple[bytes, bytes]  # The name and the token, as arguments of a command.
     _hold: Hold | None = None  # The grant, if the hook of the client awaits its end.
 
     def __init__(self, client: Client, terms: Terms, must_warn: bool) -> None:
@@ -165,7 +165,7 @@ class Contender:
 
     def _report_grant(self, hook: Hook, waited: float) -> None:
         def cause() -> str | None:
-            """A holder that an exception interrupts still gives its lock back."""
+            """The cause of a loss. An exception in the holder counts as a release."""
             return None if (loss := self.loss()) == BROKEN_OFF else loss
 
         request, reporter = self.request, self.client.reporter(hook)

@@ -17,7 +17,8 @@ from .runtime import BLOCKING, CHECK_INTERVAL, Runtime, Signal, Yielding, run
 
 # Seconds for which the thread waits for a further grant.
 IDLE_MAX = 1.0
-# With so many notes before it, a grant is not reported. A hook that hangs would fill the memory.
+# The backlog of notes beyond which grants are not reported. A hook that hangs would otherwise fill
+# the memory.
 BACKLOG_MAX = 30_000
 YIELDING = Yielding()
 
@@ -38,7 +39,7 @@ Note = Literal["granted", "changed", "ended"]
 
 
 class Hold:
-    """One grant, as the reporter follows it."""
+    """A grant, as the reporter follows it."""
 
     def __init__(self, reporter: "Reporter", grant: LockEvent, loss: Loss) -> None:
         self._reporter, self.grant, self.loss, self.since = reporter, grant, loss, now()
@@ -51,13 +52,13 @@ class Hold:
         self._reporter.note(self, "changed")
 
     def end(self) -> None:
-        """The holder has let go, and knows whether the lock has lasted."""
+        """Notes that the holder has released the lock, and knows whether it was lost before."""
         self.loss.changed.waiters.discard(self.wake)
         self._reporter.note(self, "ended")
 
 
 class Reporter:
-    """Any thread adds notes. The reporter's thread turns them into events, in their order."""
+    """Turns notes from any thread into events, in their order, on a thread of its own."""
 
     def __init__(self, hook: Hook) -> None:
         self._hook, self._pid = hook, os.getpid()

@@ -47,7 +47,7 @@ class BaseGuarded:
         return result
 
     async def _send(self, command: Words, before: Words, is_read: bool) -> Any:
-        """EXEC has its packed transaction `before` it."""
+        """Sends a guarded command. EXEC has its packed transaction `before` it."""
         contender = self._contender
         session, runtime = contender.session, contender.client.runtime
         contender.check()

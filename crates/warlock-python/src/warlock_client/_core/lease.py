@@ -13,7 +13,7 @@ TRUSTED_SHARE = 0.9
 
 
 class Lease:
-    """Once a lease is over, it stays so."""
+    """The lease of a session. Once it is over, it stays so."""
 
     def __init__(self, ttl: float) -> None:
         self.ttl = ttl

@@ -25,7 +25,7 @@ NAMES_MAX = 1024
 
 
 class Lookup(Generic[T]):
-    """Callers share one look-up at a time."""
+    """A background look-up. Concurrent callers share one run of it."""
 
     def __init__(self, look_up: Callable[[], T], result: T | None = None) -> None:
         self.result, self.is_running = result, False

@@ -85,7 +85,7 @@ def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
 
 
 def poller(*descriptors: int) -> Callable[[float], list[tuple[int, int]]]:
-    """Waits so many milliseconds for input, and lists who has any. For one caller at a time."""
+    """A function for one caller at a time: waits milliseconds, lists descriptors with input."""
     watched = POLL()
     for descriptor in descriptors:
         watched.register(descriptor, POLLIN)
@@ -94,7 +94,7 @@ def poller(*descriptors: int) -> Callable[[float], list[tuple[int, int]]]:
 
 
 class Socket(_socket.socket):
-    """Closes without a warning when it is dropped."""
+    """A socket that closes without a warning when it is dropped."""
 
     # A finalizer that is written in Python would swallow a KeyboardInterrupt.
     __del__ = _socket.socket.close

@@ -36,7 +36,7 @@ class End(NamedTuple):
 
 
 class Leftover(NamedTuple):
-    """A request that nobody wants. Without a token it may wait, hold, or not exist."""
+    """An abandoned request. Without a token it may wait, hold, or not exist."""
 
     name: bytes
     owner: bytes
@@ -48,7 +48,7 @@ NO_GRANT, NO_END = (0, 0), End(0)
 
 
 class Request:
-    """What is known of one owner. Tokens grow, so the latest grant and end say it all."""
+    """The state of one owner. Tokens grow, so its latest grant and end are enough."""
 
     is_done = False  # Whether it has waited for a run of its job that has succeeded.
     # A weak reference to an unreleased result of `acquire`. Without that, nobody can release.
@@ -68,7 +68,7 @@ class Request:
         self.held = 0  # The token that the application has.
 
     def grant(self) -> Grant | None:
-        """The grant that holds, for all that is known."""
+        """The grant that is in force, as far as the client knows."""
         grant = max(self.replied, self.pushed) if self.pushed[0] else self.replied
         return grant if grant[0] > self.end.token else None
 
@@ -83,11 +83,11 @@ class Requests:
         self._late: dict[bytes, bytes] = {}  # Owners and names.
 
     def expects_late_attempts(self) -> bool:
-        """A late attempt is granted in a reply that nobody reads, so NOLOOP would hide it."""
+        """Whether an attempt may arrive late. Its grant goes unread, so NOLOOP would hide it."""
         return bool(self._late)
 
     def retire(self, request: Request, leftover: Leftover | None) -> bool:
-        """Returns whether there is something to give back."""
+        """Forgets a request, and returns whether there is something to give back."""
         if request.may_be_late:
             if len(self._late) >= LATE_REQUESTS_MAX:
                 self._late.pop(next(iter(self._late.copy())), None)

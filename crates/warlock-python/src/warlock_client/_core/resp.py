@@ -47,7 +47,7 @@ def pairs(reply: list[Any]) -> dict[Any, Any]:
 
 
 def pack(words: Words) -> bytes:
-    """One command. No bytecode runs for a word."""
+    """Encodes one command. No bytecode runs per argument."""
     bulks = map(format_bulk, zip(map(len, words), words))  # noqa: B905
     return b"".join([b"*%d\r\n" % len(words), *bulks])
 

@@ -33,7 +33,7 @@ class Retry:
         return "; ".join(f"{node}: {failure}" for node, failure in self._failures.items())
 
     def timeout(self, limit: float, start: float) -> float:
-        """For an attempt that begins at `start`. A node that hangs must leave time for another."""
+        """The timeout of an attempt from `start`. A node that hangs must leave time for another."""
         limit *= self._stretch
         half = (self.deadline - start) / 2
         return limit if half > limit else max(half, ATTEMPT_TIMEOUT_MIN)

@@ -23,7 +23,7 @@ ENDED = "the session has expired or was closed"
 
 class Session:
     id: int
-    word: bytes  # The id, as a word of a command.
+    word: bytes  # The id, as an argument of a command.
 
     def __init__(self, cluster: Cluster, ttl: float) -> None:
         self.cluster, self.lease = cluster, Lease(ttl)
@@ -38,7 +38,7 @@ class Session:
         self._used_at, self._is_kept = now(), False
 
     def use(self, *, keep: bool = False) -> bool:
-        """Delays the end for being idle, with `keep` for ever. Returns whether the lease lasts."""
+        """Postpones the idle timeout, for ever with `keep`. Returns whether the lease lasts."""
         with self._mutex:
             self._used_at, self._is_kept = now(), self._is_kept or keep
             return not self.lease.loss()

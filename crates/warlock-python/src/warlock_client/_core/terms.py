@@ -12,14 +12,14 @@ PERMITS_MAX = 2**31 - 1
 
 
 class Terms:
-    """What a request asks for."""
+    """The parameters of a lock request."""
 
     # Most requests leave these as they are.
     wait = max_hold = math.inf
     mode: tuple[bytes, ...] = ()
     has_other_writers = False  # Whether this is a semaphore whose holders may write at once.
     is_reentrant = False
-    reads: tuple[bytes, ...] = ()  # The words that ask for values with the grant.
+    reads: tuple[bytes, ...] = ()  # The arguments that request values with the grant.
     candidate: str | None = None
     period = 0.0  # Of a job that runs once.
 

@@ -33,7 +33,7 @@ def tls_context(parts: dict[str, Any]) -> ssl.SSLContext:
 
 
 def authorities(text: str) -> list[bytes]:
-    """Every certificate of a CA file, in DER. OpenSSL alone would skip some without a word."""
+    """Every certificate of a CA file, in DER. OpenSSL alone would skip some silently."""
     found, probe = [], ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     for number, (label, body) in enumerate(blocks(text), 1):
         try:

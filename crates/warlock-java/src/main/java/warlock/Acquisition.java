@@ -4,7 +4,7 @@ import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
 
-/** One wait for a lock, from the first request until the grant or the deadline. */
+/** A wait for a lock, from the first request until the grant or the deadline. */
 final class Acquisition {
     /** The time that a single try or a cancellation may take, to outlast a failover. */
     private static final long ANSWER_TIMEOUT = 1000;
@@ -31,7 +31,10 @@ final class Acquisition {
         reporter = client.hook == null ? null : client.hook.new Reporter();
     }
 
-    /** Empty only if the cluster has answered that the lock is busy, or that the job is done. */
+    /**
+     * Waits for the lock. The result is empty only if the cluster has answered that the lock is
+     * busy, or that the job is done.
+     */
     Optional<Lock> run() throws InterruptedException {
         Optional<Lock> lock = nest();
         try {
@@ -97,7 +100,7 @@ final class Acquisition {
                 + " A section or a job cannot enter a lock again";
     }
 
-    /** Returns false if the session has ended, or the job is done. */
+    /** Sends the request. Returns false if the session has ended, or the job is done. */
     private boolean sendRequest() throws InterruptedException {
         Deadline deadline = answerEnd.atMost(client.cluster.timeout);
         // A waiter whose session is lost has nothing to stop, so it joins the queue again.

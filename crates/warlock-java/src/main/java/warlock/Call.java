@@ -9,12 +9,15 @@ import java.util.function.Predicate;
 
 /** Repeats commands that do no harm twice on one node after the other, until one answers. */
 final class Call {
-    /** The cluster recognizes a late duplicate of a lock request only after this time. */
+    /**
+     * The least timeout of an attempt. The cluster recognizes a late duplicate of a lock request
+     * only after this time.
+     */
     static final long ATTEMPT_MIN = 500;
 
     /**
-     * What a slow network and slow disks take in a millisecond. The buffers of the sockets hide
-     * that progress, and each repeat of a large request would begin anew.
+     * The bytes that a slow network and slow disks accept in a millisecond. The buffers of the
+     * sockets hide that progress, and each repeat of a large request would begin anew.
      */
     private static final long BYTES_PER_MILLISECOND = 250;
     private static final long BACKOFF_MIN = 20;
@@ -49,7 +52,7 @@ final class Call {
         return sendAll(List.of(command)).get(0);
     }
 
-    /** Without commands, the call only connects. */
+    /** Sends the commands, and returns their replies. Without commands, the call only connects. */
     List<Reply> sendAll(List<List<String>> commands) throws InterruptedException {
         return sendAll(connection -> commands);
     }
@@ -95,7 +98,7 @@ final class Call {
         }
     }
 
-    /** A node that hangs must leave time for the next one. */
+    /** The timeout of an attempt. A node that hangs must leave time for the next one. */
     private long timeout(List<List<String>> batch) {
         long bytes = 0;
         for (List<String> command : batch) {
@@ -107,7 +110,7 @@ final class Call {
         return Math.max(ATTEMPT_MIN, Math.min(wanted, deadline.remaining() / 2));
     }
 
-    /** Null after a failure. */
+    /** Makes one attempt, and returns the replies, or null after a failure. */
     private List<Reply> attempt(
             Connection connection, Function<Connection, List<List<String>>> commands)
             throws InterruptedException {

@@ -9,16 +9,19 @@ import java.io.RandomAccessFile;
  * forward step of the date counts as sleep there.
  */
 final class Clock {
-    /** The uptime is read after so long, and whenever the date has moved by more than JITTER. */
+    /**
+     * The interval between reads of the uptime. It is also read when the date has moved by more
+     * than JITTER.
+     */
     private static final long READ_INTERVAL = 100;
     private static final long JITTER = 5;
 
     private static final byte[] BUFFER = new byte[64];
     private static final RandomAccessFile UPTIME = openUptime();
 
-    /** What this clock is ahead of the steady one. The offset never falls. */
+    /** How far this clock is ahead of the steady one. The offset never falls. */
     private static volatile long offset = UPTIME == null ? 0 : Long.MIN_VALUE / 2;
-    /** The steady time of the last adjustment, and what the date was ahead then. */
+    /** The steady time of the last adjustment, and how far the date was ahead then. */
     private static volatile long adjusted = steady() - READ_INTERVAL;
     private static volatile long dateOffset = System.currentTimeMillis() - steady();
 

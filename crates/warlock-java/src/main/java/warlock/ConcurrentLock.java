@@ -10,7 +10,7 @@ import java.util.concurrent.locks.Condition;
 /** The result of {@link LockRequest#asLock}. */
 final class ConcurrentLock implements java.util.concurrent.locks.Lock {
     private final LockRequest request;
-    /** Absent for a thread without entries. */
+    /** The entries of each thread into the lock. A thread without entries has no value. */
     private final ThreadLocal<Deque<Lock>> entries = new ThreadLocal<>();
 
     ConcurrentLock(LockRequest request) {

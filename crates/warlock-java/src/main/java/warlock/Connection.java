@@ -31,9 +31,9 @@ final class Connection {
         final long sent = Clock.steady();
         final List<Reply> replies = new ArrayList<>();
         final int count;
-        /** Null unless the caller is a guest. */
+        /** The test for replies that do not wake a guest. Null unless the caller is a guest. */
         final Predicate<Reply> sleepsThrough;
-        /** Null once the caller has left. The replies are then dropped. */
+        /** The waiting thread. Null once the caller has left. The replies are then dropped. */
         volatile Thread caller = Thread.currentThread();
         volatile boolean isAnswered;
         boolean isWoken;
@@ -82,9 +82,10 @@ final class Connection {
     }
 
     /**
-     * With a predicate, the caller is a guest on a connection that another thread keeps reading. A
-     * guest never reads, and its timeout fails no other caller. A reply that the predicate accepts
-     * does not wake the guest, which then returns at its next wake-up or at the timeout.
+     * Sends the commands, and waits for their replies. With a predicate, the caller is a guest on a
+     * connection that another thread keeps reading. A guest never reads, and its timeout fails no
+     * other caller. A reply that the predicate accepts does not wake the guest, which then returns
+     * at its next wake-up or at the timeout.
      */
     List<Reply> exchange(List<List<String>> commands, long timeout, Predicate<Reply> sleepsThrough)
             throws IOException, InterruptedException {
@@ -153,7 +154,7 @@ final class Connection {
         transport.close();
     }
 
-    /** Returns whether to leave the write to a woken caller. */
+    /** Queues a request, and returns whether to leave the write to a woken caller. */
     private synchronized boolean enqueue(Request request, ByteBuffer bytes) throws IOException {
         checkOpen();
         try {
@@ -266,7 +267,9 @@ final class Connection {
         }
     }
 
-    /** Returns the request if it is complete and its caller sleeps, or else null. */
+    /**
+     * Delivers a reply. Returns its request if it is complete and its caller sleeps, or else null.
+     */
     private synchronized Request deliver(Reply reply) throws IOException {
         Request request = unanswered.peek();
         if (request == null) {

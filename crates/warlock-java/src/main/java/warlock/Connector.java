@@ -25,7 +25,10 @@ final class Connector {
         return Arguments.join("HELLO", protocol, "IDENTIFY", "warlock-java");
     }
 
-    /** Throws {@link RejectedException} if another attempt at this node cannot succeed. */
+    /**
+     * Opens a connection. Throws {@link RejectedException} if another attempt at this node cannot
+     * succeed.
+     */
     Connection open(Members.Target target, int protocol, Consumer<Reply> pushes, long timeout)
             throws IOException, InterruptedException {
         boolean isLoginCurrent = logins.refresh();

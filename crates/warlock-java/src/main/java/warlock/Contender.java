@@ -45,7 +45,7 @@ final class Contender {
     /** How many entries end only when the waiter's thread goes on. Only that thread uses this. */
     int blocks;
 
-    /** Null before the grant, and without a hook. */
+    /** The reporter of the grant. Null before the grant, and without a hook. */
     private volatile Hook.Reporter reporter;
     /** The grant that the application has, or 0 while it waits. */
     private volatile long token;
@@ -75,7 +75,7 @@ final class Contender {
         return token;
     }
 
-    /** The token that holds the lock for all that is known, or 0. */
+    /** The token that holds the lock as far as the client knows, or 0. */
     long grant() {
         synchronized (session.mutex) {
             return granted > ended ? granted : 0;
@@ -197,7 +197,7 @@ final class Contender {
         }
     }
 
-    /** The stream has told why a grant has ended. */
+    /** Records why a grant has ended, as the stream has reported it. */
     void onEnd(long oldToken, String reason, boolean isRelease) {
         synchronized (session.mutex) {
             if (token == 0 || token == oldToken) {
@@ -214,7 +214,7 @@ final class Contender {
         wake();
     }
 
-    /** No grant up to this token holds the lock. */
+    /** Records that no grant up to this token holds the lock. */
     void endThrough(long oldToken) {
         synchronized (session.mutex) {
             ended = Math.max(ended, oldToken);

@@ -46,7 +46,7 @@ final class Hook {
             report(Kind.GRANTED, contender, granted, "");
         }
 
-        /** The cause is null for a release. */
+        /** Reports the end of the grant. The cause is null for a release. */
         synchronized void onEnd(Contender contender, String cause) {
             if (!hasEnded) {
                 hasEnded = true;

@@ -18,12 +18,12 @@ import warlock.Members.Target;
 
 /** Keeps one connection to the cluster, and moves it to the next address after a failure. */
 final class Link {
-    /** After so long without traffic, a connection is checked before a command is in doubt. */
+    /** The idle time after which a connection is checked before a command is sent on it. */
     private static final long IDLE_CHECK = 100;
-    /** How often a connection in use asks for the members again. */
+    /** How often a connection in use requests the list of members again. */
     private static final long DISCOVERY_INTERVAL = 30_000;
 
-    /** Learns of a node that hangs, so the client's other link can leave it too. */
+    /** Called for a node that hangs, so that the client's other link can leave it too. */
     volatile Consumer<Target> onSilence = target -> {};
 
     private final Connector connector;

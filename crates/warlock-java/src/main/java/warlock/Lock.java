@@ -5,7 +5,7 @@ import java.util.Objects;
 import java.util.concurrent.CompletionStage;
 
 /**
- * One grant of a lock, or one entry into a reentrant lock. The client renews the grant until it is
+ * A grant of a lock, or an entry into a reentrant lock. The client renews the grant until it is
  * closed or lost. Any thread may use it.
  */
 public final class Lock implements AutoCloseable {
@@ -112,7 +112,9 @@ public final class Lock implements AutoCloseable {
         return reply.checked();
     }
 
-    /** Tells work that still runs, before the lock is freed. False unless the grant ends now. */
+    /**
+     * Signals any work that still runs, before the lock is freed. False unless the grant ends now.
+     */
     boolean beginRelease(String outcome) {
         try {
             synchronized (session.mutex) {
@@ -138,7 +140,7 @@ public final class Lock implements AutoCloseable {
         }
     }
 
-    /** As {@link #beginRelease}, but ends the grant for all other entries too. */
+    /** Works like {@link #beginRelease}, but ends the grant for all other entries too. */
     void beginCommit() {
         synchronized (session.mutex) {
             contender.entries = 1;

@@ -27,7 +27,7 @@ public final class LockRequest {
     final long maxHold;
     final List<String> reads;
     final boolean isReentrant;
-    /** Above 0 for a job. */
+    /** The period of a job, or 0 for an ordinary lock. */
     final long period;
 
     private final Warlock client;
@@ -75,7 +75,7 @@ public final class LockRequest {
         return copy(names, mode, candidate, maxHold, reads);
     }
 
-    /** Has the values of string keys come with the grant. Their first GET needs no round trip. */
+    /** Requests the values of string keys with the grant. Their first GET needs no round trip. */
     public LockRequest reads(String... keys) {
         List<String> all = new ArrayList<>(reads);
         for (String key : keys) {
@@ -94,8 +94,9 @@ public final class LockRequest {
     }
 
     /**
-     * This lock for code that expects the JDK's interface. It is reentrant, belongs to the thread,
-     * and has no conditions. Its {@code unlock} throws {@link LockLostException} after a loss.
+     * Adapts this lock for code that expects the JDK's interface. The result is reentrant, belongs
+     * to the thread, and has no conditions. Its {@code unlock} throws {@link LockLostException}
+     * after a loss.
      */
     public java.util.concurrent.locks.Lock asLock() {
         return new ConcurrentLock(reentrant());
@@ -152,7 +153,7 @@ public final class LockRequest {
         return runUnder(await(wait), section);
     }
 
-    /** As {@link #once(Duration, Duration, Work)}, without a limit on the wait. */
+    /** Runs a job like {@link #once(Duration, Duration, Work)}, without a limit on the wait. */
     public <E extends Exception> boolean once(Duration period, Work<Section, ?, E> work)
             throws E, InterruptedException {
         return once(period, FOREVER, work);
@@ -200,7 +201,7 @@ public final class LockRequest {
         return permits() > 1;
     }
 
-    /** 0 unless this is a semaphore. */
+    /** The permits of a semaphore, or 0 for any other lock. */
     int permits() {
         return mode.contains("PERMITS") ? Integer.parseInt(mode.get(1)) : 0;
     }
@@ -280,7 +281,7 @@ public final class LockRequest {
         return result;
     }
 
-    /** A job whose work returns a future that has failed is no success. */
+    /** Checks the result of a job's work. A future that has failed is not a success. */
     private static Object succeeded(Object result) throws InterruptedException {
         try {
             return finished(result) instanceof Future<?> it ? it.get() : result;

@@ -2,7 +2,9 @@ package warlock;
 
 import javax.net.ssl.SSLContext;
 
-/** How to enter any node. An absent user or password is empty, and `tls` is null without TLS. */
+/**
+ * The credentials for any node. An absent user or password is empty, and `tls` is null without TLS.
+ */
 record Login(String user, String password, SSLContext tls, boolean hasCa, boolean hasKey) {
     boolean exposesPassword() {
         return tls == null && !password.isEmpty();

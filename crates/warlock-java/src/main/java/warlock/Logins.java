@@ -14,7 +14,7 @@ final class Logins {
     /** The content of the file that `latest` was made from. */
     private volatile Map<String, String> parts;
 
-    /** The path is null without a file. */
+    /** Creates the logins. The path is null without a file. */
     Logins(Path path, Login given) {
         this.path = path;
         this.given = given;

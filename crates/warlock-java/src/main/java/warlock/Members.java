@@ -17,7 +17,7 @@ import java.util.stream.Stream;
 final class Members {
     private static final int ADDRESSES_MAX = 64;
 
-    /** One address of a node. The address is null while the node's name has none. */
+    /** An address of a node. The address is null while the node's name has none. */
     record Target(Node node, InetSocketAddress address) {
         // As in Node, these methods are written out for a fast start.
         @Override
@@ -152,8 +152,9 @@ final class Members {
     }
 
     /**
-     * The JVM remembers an answer for 30 s, in which a node that has moved would cost all locks.
-     * Its cache tells upper from lower case and name servers do not, so the case is random.
+     * Resolves a name past the JVM's cache. The JVM remembers an answer for 30 s, in which a node
+     * that has moved would cost all locks. Its cache tells upper from lower case and name servers
+     * do not, so the case is random.
      */
     private static InetAddress[] lookUpAgain(String host) throws UnknownHostException {
         StringBuilder spelling = new StringBuilder();

@@ -21,12 +21,12 @@ import javax.net.ssl.TrustManagerFactory;
 
 /** Makes a TLS context from the sections of a credentials file. */
 final class Pem {
-    /** Also matches a damaged block, or the end of one, so that no block is passed over. */
+    /** Matches a PEM block. A damaged block or a lone end matches too, so that none is skipped. */
     private static final Pattern BLOCK = Pattern.compile(
             "-----BEGIN ([^-\n]*)(?:-----([^-]*)-----END \\1-----)?|-----END ");
     private static final Pattern CERTIFICATE = Pattern.compile("(X509 |TRUSTED )?CERTIFICATE");
 
-    /** The content is null if the block is not complete. */
+    /** A PEM block. The content is null if the block is not complete. */
     private record Block(String label, String content) {
         byte[] decode() {
             return Base64.getDecoder().decode(content == null ? "" : content.replaceAll("\\s", ""));
@@ -39,7 +39,10 @@ final class Pem {
 
     private Pem() {}
 
-    /** Each section is null if the file lacks it. Without a CA, the system's are trusted. */
+    /**
+     * Builds the TLS context. A section is null if the file lacks it. Without a CA, the system's
+     * CAs are trusted.
+     */
     static SSLContext context(String ca, String certificate, String key) throws IOException {
         try {
             KeyStore authorities = null;

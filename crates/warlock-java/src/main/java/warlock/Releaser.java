@@ -9,7 +9,7 @@ import java.util.stream.Collectors;
 
 /** Gives back grants and queue positions: for a caller, or in the background until it succeeds. */
 final class Releaser {
-    /** Requests that are given back in one round trip. */
+    /** The most requests that are given back in one round trip. */
     private static final int BATCH_MAX = 256;
 
     private final Session session;
@@ -28,7 +28,7 @@ final class Releaser {
         return token;
     }
 
-    /** Returns false if the grant had ended before. */
+    /** Releases a grant. Returns false if it had ended before. */
     boolean release(Contender contender, long token, Deadline deadline)
             throws InterruptedException {
         String outcome = contender.signal.outcome();

@@ -62,12 +62,12 @@ public final class Reply {
         return type == ':' ? toLong() : 0;
     }
 
-    /** Nil for a missing element. */
+    /** The element at this index, or nil if it is missing. */
     Reply at(int index) {
         return index >= 0 && index < list().size() ? elements.get(index) : NIL;
     }
 
-    /** Nil for a missing field of a map. */
+    /** The field of a map with this name, or nil if it is missing. */
     Reply field(String name) {
         for (int index = 0; index < list().size(); index += 2) {
             if (name.equals(elements.get(index).value)) {

@@ -74,7 +74,7 @@ final class Resp {
         return null;
     }
 
-    /** Null for the header of a reply whose content follows. */
+    /** Parses a line. Returns null for the header of a reply whose content follows. */
     private Reply parse(char type, String line) throws ProtocolException {
         if (type == '_') {
             return Reply.NIL;

@@ -12,7 +12,7 @@ public final class Section {
     private final Session session;
     private final LockRequest request;
     private final List<List<String>> writes = new ArrayList<>();
-    /** Under a semaphore, the cluster refuses a write to a key of these. */
+    /** The reads of the section. Under a semaphore, the cluster refuses a write to their keys. */
     private final Set<List<String>> reads = new HashSet<>();
     /** The keys of the first `resolved` writes, and whether one concerns keys it does not name. */
     private final Set<String> writtenKeys = new HashSet<>();

@@ -20,9 +20,9 @@ final class Serials {
     }
 
     private final Cluster cluster;
-    /** In ascending order. */
+    /** The serials of the running calls, in ascending order. */
     private final Set<Long> running = new LinkedHashSet<>();
-    /** For each session, the highest serial that was given up and may still be executed. */
+    /** The highest serial of each session that was abandoned and may still be executed. */
     private final Map<Long, Long> unknown = new HashMap<>();
     private long next = 1;
     /** The number of calls that were ever given up with an unknown outcome, and of settled ones. */

@@ -8,9 +8,9 @@ import java.util.concurrent.locks.LockSupport;
 
 /** Keeps all locks and session keys of a client alive with one renewal. */
 public final class Session {
-    /** Timers stop while the machine sleeps, so a thread reads the clock this often. */
+    /** How often a thread reads the clock, because timers stop while the machine sleeps. */
     private static final long CHECK_INTERVAL = 100;
-    /** So many characters fit into the 1,024 bytes of a reason. */
+    /** The number of characters that always fit into the 1,024 bytes of a reason. */
     private static final int REASON_MAX = 341;
 
     private interface Job {
@@ -98,7 +98,7 @@ public final class Session {
         return renewed + time - logTime;
     }
 
-    /** A late reply revives nothing. The caller holds the mutex. */
+    /** Records a confirmed renewal. A late reply revives nothing. The caller holds the mutex. */
     void onRenewal(long sent, long time) {
         if (isAlive()) {
             renewed = sent;
@@ -132,13 +132,16 @@ public final class Session {
         }
     }
 
-    /** Something relies on the session from now on. The caller holds the mutex. */
+    /**
+     * Resumes the checks of the clock, as something relies on the session again. The caller holds
+     * the mutex.
+     */
     void resumeChecks() {
         LockSupport.unpark(resting);
         resting = null;
     }
 
-    /** If memory runs out in this method, the next call completes it. */
+    /** Ends the session. If memory runs out in this method, the next call completes it. */
     void end(String kind, String reason) {
         synchronized (mutex) {
             if (!hasEnded) {
@@ -176,7 +179,7 @@ public final class Session {
         return client.ttl / 10;
     }
 
-    /** However the job ends, the session ends with it. */
+    /** Starts a thread for a job. However the job ends, the session ends with it. */
     private void start(String name, Job job, Job cleanUp) {
         threads.add(Threads.startDaemon(name, () -> {
             try {

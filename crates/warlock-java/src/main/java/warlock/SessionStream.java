@@ -9,10 +9,10 @@ final class SessionStream {
 
     private final Session session;
     private final Link link;
-    /** Counts the renewals that were asked for ahead of time. */
+    /** Counts the renewals that were requested ahead of time. */
     private final AtomicLong requested = new AtomicLong();
     private volatile long confirmed;
-    /** Whether the stream omits the grants and releases that a reply tells. */
+    /** Whether the stream omits the grants and releases that a reply has reported. */
     private volatile boolean omitsOwnChanges = true;
     private volatile boolean isRenewing;
     private volatile String refusal;
@@ -104,7 +104,7 @@ final class SessionStream {
         }
     }
 
-    /** From now on, the stream also tells of a grant whose reply nobody reads. */
+    /** Makes the stream also report grants whose replies nobody reads. */
     void includeOwnChanges() {
         if (omitsOwnChanges) {
             omitsOwnChanges = false;
@@ -130,7 +130,7 @@ final class SessionStream {
         link.close();
     }
 
-    /** Has the thread that renews read the clock. */
+    /** Wakes the renewing thread, so that it reads the clock. */
     void wakeUp() {
         Connection connection = link.current();
         if (connection != null) {

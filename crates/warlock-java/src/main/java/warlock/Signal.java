@@ -28,7 +28,7 @@ final class Signal {
         return future.minimalCompletionStage();
     }
 
-    /** The caller must then call {@link #deliver}. */
+    /** Sets the outcome. The caller must then call {@link #deliver}. */
     synchronized void set(String reason) {
         if (outcome == null) {
             outcome = reason;

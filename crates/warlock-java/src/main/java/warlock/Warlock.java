@@ -27,7 +27,7 @@ public final class Warlock implements AutoCloseable {
     final Cluster cluster;
     final Serials serials;
     final Holders holders = new Holders();
-    /** Null if the application has none. */
+    /** The application's hook, or null if it has none. */
     final Hook hook;
     final CountDownLatch closing = new CountDownLatch(1);
     /** The time after which a session that holds nothing ends, and its threads with it. */
@@ -176,7 +176,7 @@ public final class Warlock implements AutoCloseable {
         throw Link.closed();
     }
 
-    /** A session that fails to start holds nothing, and ends by itself. */
+    /** Opens a session. A session that fails to start holds nothing, and ends by itself. */
     private void open(Deadline deadline) throws InterruptedException {
         List<String> open = Arguments.join("SESSION.OPEN", ttl, "NAME", cluster.clientName);
         List<Reply> replies = cluster.call(deadline).sendAll(readCommands == null
