@@ -540,7 +540,7 @@ pub(crate) struct LockRequest {
     /// Share the lock with other holders that pass --shared.
     #[arg(long, conflicts_with = "permits")]
     pub(crate) shared: bool,
-    /// Allow up to N holders. All of them must pass the same N.
+    /// Allow up to N holders. If holders and earlier waiters pass different N, the smallest counts.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) permits: Option<u32>,
     /// Longest wait in the queue, such as 5m, or 30 for seconds. 0 does not wait. The default is
