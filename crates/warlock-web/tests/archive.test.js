@@ -52,13 +52,14 @@ after(() => cluster.stop().then(() => rmSync(project, { recursive: true })));
 test('the examples of the manual run in Node', async () => {
   const lines = ['hello', '2', 'the session has ended', 'set config:mode fast'];
   assert.deepEqual(await printed(joined(examples('The client'))), lines);
-  await printed(joined(examples(null, 'node.md')));
+  const guide = (await printed(joined(examples(null, 'node.md')))).join('\n');
+  assert.match(guide, /^working with \d+\nhas run: true\nnext task: nightly\n/);
   const objects = await printed(`${examples('Shared objects')[0]} await warlock.close();`);
   assert.equal(objects.at(-1), "[ 'ana' ]");
   await printed(examples('Yjs documents')[0]);
   const keys = [
     ['GET', 'report:state'],
-    ['GET', 'reports'],
+    ['GET', 'report:runs'],
     ['GET', 'party:cakes'],
     ['XLEN', 'notes:2'],
   ];
