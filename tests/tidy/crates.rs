@@ -107,11 +107,11 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
 ];
 
 /// One row of `cargo metadata`, as far as the rules need it.
-struct Package {
-    name: String,
+pub(super) struct Package {
+    pub(super) name: String,
     manifest: String,
     /// Normal and build dependencies.
-    dependencies: BTreeSet<String>,
+    pub(super) dependencies: BTreeSet<String>,
     /// Dependencies taken with `*` or, for another crate of the project, not from the workspace.
     wildcards: Vec<String>,
 }
@@ -123,7 +123,6 @@ fn core_crates_use_only_listed_libraries() {
     for package in packages().iter().filter(|package| package.is_in_crates()) {
         let place = format!("crates/{}", package.name);
         let list = allowed.get(package.name.as_str()).unwrap_or(&"");
-        let is_core = |name: &str| CORE_CRATES.contains(&name) || name == "warlock-errors";
         for dependency in package.dependencies.iter().filter(|_| is_core(&package.name)) {
             if !is_core(dependency) && !list.split(' ').any(|it| it == dependency) {
                 let advice = "use a listed library, or list it in tests/tidy/crates.rs";
@@ -275,21 +274,6 @@ fn every_member_takes_the_lints_of_the_workspace() {
 }
 
 #[test]
-fn every_crate_is_on_the_map() {
-    let mut findings = Findings::default();
-    let page = "docs/internals/architecture.md";
-    let map = required(page);
-    let crates: Vec<Package> = packages().into_iter().filter(Package::is_in_crates).collect();
-    for package in &crates {
-        let cell = format!("| `{}` |", package.name);
-        if !map.lines().any(|line| line.starts_with(&cell)) {
-            findings.add(page, format!("add a row `{cell}` to the table of crates"));
-        }
-    }
-    findings.assert_none();
-}
-
-#[test]
 fn every_directory_of_crates_is_a_member() {
     let mut findings = Findings::default();
     let members: BTreeSet<String> = packages().into_iter().map(|package| package.name).collect();
@@ -312,8 +296,13 @@ impl Package {
     }
 }
 
+/// Whether a crate is deterministic.
+pub(super) fn is_core(name: &str) -> bool {
+    CORE_CRATES.contains(&name) || name == "warlock-errors"
+}
+
 /// The members of the workspace.
-fn packages() -> Vec<Package> {
+pub(super) fn packages() -> Vec<Package> {
     let text = cargo(&["metadata", "--no-deps", "--format-version=1", "--locked"]);
     let metadata: serde_json::Value = serde_json::from_str(&text).expect("metadata is JSON");
     let packages = metadata["packages"].as_array().expect("metadata lists packages");

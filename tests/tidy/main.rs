@@ -4,6 +4,7 @@
 //! explained in `docs/internals/style.md`. Nothing here builds or starts anything, so a run takes
 //! a second.
 
+mod architecture;
 mod crates;
 mod documents;
 mod limits;
