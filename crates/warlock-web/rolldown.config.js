@@ -4,7 +4,7 @@
 import { defineConfig } from 'rolldown';
 
 /** What a client of `redis://` needs. */
-const CLIENT = /dist[\\/](util|client[\\/](resp[\\/])?[\w-]+)\.js$/;
+const CLIENT = /dist[\\/](util|status|client[\\/](resp[\\/])?[\w-]+)\.js$/;
 
 export default defineConfig({
   input: {

@@ -12,12 +12,12 @@ tool() { # name, arguments...
 
 # shellcheck disable=SC2120 # scripts/web.sh gives it arguments
 build() { # the examples, or none for all
-    local example all=(queue shopping chat)
+    local example all=(queue shopping chat) sources=$PACKAGE/examples
     if [[ ${1:-chat} == chat ]]; then scripts/stages/wasm.sh; fi
     build_web_package
     for example in "${@:-${all[@]}}"; do
-        refresh "$example" "$PACKAGE/dist $PACKAGE/examples/$example $PACKAGE/examples/*.*" \
-            tool vite build --logLevel warn "examples/$example"
+        refresh "$example" "$PACKAGE/dist $sources/$example $sources/public $sources/*.*" \
+            tool vite build --logLevel warn --config examples/vite.config.js "examples/$example"
     done
 }
 

@@ -4,8 +4,14 @@ const DOUBLE_TAP_MS = 500;
 
 let tappedAt = -Infinity;
 
+export const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
+
+/** What people type goes into `textContent`, so it never becomes markup. */
+export const element = (tag: string, textContent: string): HTMLElement =>
+  Object.assign(document.createElement(tag), { textContent });
+
 /**
- * For an action that puts another button under the finger. The second half of a double tap is
+ * Wraps an action that puts another button under the finger. The second half of a double tap is
  * ignored, whichever of these buttons it hits.
  */
 export function once(act: () => void): (event: Event) => void {
@@ -32,4 +38,31 @@ export function showRows(
     else list.insertBefore(make(key, place), next).dataset['key'] = key;
   }
   while (list.childElementCount > keys.length) list.lastElementChild!.remove();
+}
+
+/**
+ * Changes the page. If that takes the focus away, the next part with `tabindex="-1"` gets it.
+ * A button would not do, because the next Enter would act on something that the user has not seen.
+ */
+export function keepFocus(change: () => void): void {
+  const focused = document.activeElement;
+  const parts = [...document.querySelectorAll<HTMLElement>('[tabindex="-1"]')];
+  const index = parts.findIndex((part) => part.contains(focused));
+  change();
+  if (index < 0 || focused!.checkVisibility()) return;
+  const others = [...parts.slice(index), ...parts.slice(0, index).reverse()];
+  others.find((part) => part.checkVisibility())?.focus({ preventScroll: true });
+}
+
+/** Lets the page load without a node. A browser allows that only on `https://` and `localhost`. */
+export async function keepFiles(): Promise<void> {
+  if (!navigator.serviceWorker || navigator.serviceWorker.controller) return;
+  const files = [...document.querySelectorAll('script[src], link[rel=stylesheet]')];
+  const urls = files.map((file) => file.getAttribute('src') ?? file.getAttribute('href')!);
+  try {
+    await (await caches.open('files')).addAll([location.pathname, ...urls]);
+    await navigator.serviceWorker.register('/offline.js');
+  } catch (error) {
+    console.warn('This page will not load without a node:', error);
+  }
 }

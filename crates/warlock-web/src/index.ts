@@ -11,3 +11,4 @@ export type { Reply, Word } from './client/values.js';
 export type { OnceOptions, WithLockOptions } from './client/work.js';
 export type { Objects, SharedCounter, SharedSet, Unconfirmed } from './objects/index.js';
 export type { Section } from './client/section.js';
+export { combineStatus, type DroppedChange, type SaveStatus, type StatusSource } from './status.js';

@@ -1,16 +1,14 @@
 // Deployed apps, the state that their pages share, and the examples.
 
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { register } from 'warlock-web/app';
 import { Stage, visit } from './browser.js';
-import { eventually, killMaster, PATIENCE_MS, range, Relay, size, whole } from './harness.js';
+import { appUrl, deployApp, exampleFiles } from './examples.js';
+import { eventually, killMaster, PATIENCE_MS, range, size, whole } from './harness.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -32,7 +30,7 @@ afterEach(async () => {
 });
 after(() => stage.stop());
 
-const address = (name, node) => cluster.gateway(node).replace('127.0.0.1', `${name}.localhost`);
+const address = (name, node) => appUrl(cluster.gateway(node), name);
 
 function follow(name, node = 1, version = 0) {
   const options = { urls: cluster.gateway(node), discover: true, timeout: PATIENCE_MS };
@@ -40,20 +38,10 @@ function follow(name, node = 1, version = 0) {
   return apps.at(-1);
 }
 
-/** Deploys an app, and waits until every node knows its name. */
-async function deploy(name, directory) {
-  cluster.admin(1, 'app', 'deploy', name, directory);
-  for (const node of [1, 2, 3]) {
-    const headers = { Host: new URL(address(name, node)).host };
-    await eventually(async () => {
-      const [response] = await once(get(cluster.gateway(node), { headers }), 'response');
-      assert.notEqual(response.resume().statusCode, 421);
-    });
-  }
-}
+const deploy = (name, directory) => deployApp(cluster, name, directory);
 
 async function openExample(name) {
-  await deploy(name, fileURLToPath(new URL(`../examples/${name}/dist`, import.meta.url)));
+  await deploy(name, exampleFiles(name));
   return Promise.all([1, 2].map((node) => visit(stage.browser, address(name, node))));
 }
 
@@ -157,6 +145,11 @@ test('messages reach other pages, and a newer version stops an older page', asyn
   await next.call('add', 'new');
   await eventually(() => assert.ok(heard.includes('outdated')));
   assert.deepEqual(old.state, { items: [] });
+  assert.match(old.status.reason, /^A newer version/);
+  await next.close();
+  await cluster.ask('DEL versions:calls');
+  await eventually(() => assert.equal(old.status.state, 'saved'));
+  assert.equal(await old.call('add', 'again'), 1);
 });
 
 test('a page without an operation stops, and a changed init leaves the past', async () => {
@@ -197,7 +190,8 @@ test('the shopping example shares its list, counter and note', async () => {
     assert.equal(await second.getByLabel('Note').inputValue(), 'for Friday \u{1f642}');
     assert.deepEqual(await second.locator('li span').allTextContents(), [MARKUP]);
     assert.equal(await first.locator('#guests').textContent(), '1');
-    assert.equal(await first.getByRole('status').textContent(), 'Saved, 1 other tab');
+    assert.equal(await first.getByRole('status').textContent(), 'Saved');
+    assert.equal(await first.textContent('#peers'), '1 other tab');
     assert.deepEqual(await cluster.ask('SMEMBERS app:shopping:items'), [MARKUP]);
   });
   await second.getByRole('button', { name: 'Bought' }).click();
@@ -231,6 +225,14 @@ test('a double tap acts once, and changes of others leave the focus', async () =
   await bought(second, 'bread').waitFor({ state: 'detached' });
   await second.keyboard.press('Enter');
   await bought(first, 'milk').waitFor({ state: 'detached' });
+  assert.equal(await second.locator('li:focus span').textContent(), 'eggs');
+  await bought(second, 'eggs').waitFor();
+  await second.keyboard.press('Tab');
+  await eventually(async () => {
+    // A press right after the last one is taken for a double tap.
+    await second.keyboard.press('Enter');
+    assert.equal(await second.locator('#empty:focus').count(), 1);
+  });
   await cluster.ask('DEL app:shopping:items');
 
   const [student, other] = await openExample('queue');
@@ -241,6 +243,7 @@ test('a double tap acts once, and changes of others leave the focus', async () =
     await page.getByLabel('Your name').fill(name);
     const button = page.getByRole('button', { name: 'Join the queue' });
     await doubleTap(page, button, () => page.getByText('You are number').waitFor());
+    assert.equal(await page.locator('#place:focus').count(), 1);
   }
   const teacher = await visit(stage.browser, address('queue', 3));
   await teacher.getByText('Ben').waitFor();
@@ -248,7 +251,7 @@ test('a double tap acts once, and changes of others leave the focus', async () =
   await doubleTap(teacher, teacher.locator('#next'), () =>
     teacher.locator('#current').getByText('Ana').waitFor(),
   );
-  await teacher.getByText('Connected', { exact: true }).waitFor();
+  await teacher.getByText('Saved', { exact: true }).waitFor();
   await other.getByText('You are number 1.').waitFor();
   await other.keyboard.press('Enter');
   await teacher.getByText('Nobody is waiting.').waitFor();
@@ -278,42 +281,12 @@ test('the shopping example shows a broken counter, and saves without its own nod
         'without n1',
       ]);
     });
+    await page.getByLabel('Note').fill('without n1');
+    await page.getByText('Saved', { exact: true }).waitFor();
   } finally {
     cluster.signal(1, 'SIGCONT');
   }
   await whole(cluster);
-});
-
-/** Opens an example through a relay. The page finds no other node, so a cut is an outage. */
-async function openBehindRelay(name) {
-  const [witness] = await openExample(name);
-  const relay = await Relay.start(cluster.gateway(1));
-  const page = await visit(stage.browser, 'about:blank');
-  await page.context().route('**/v1/nodes', async (route) => {
-    if (relay.isCut) return route.abort();
-    return route.fulfill({ json: { gateways: [], prefix: `app:${name}:`, feature_version: 7 } });
-  });
-  await page.goto(relay.url.replace('127.0.0.1', `${name}.localhost`));
-  const shows = (text) =>
-    eventually(async () => assert.match(await page.textContent('#status'), text));
-  return { page, witness, relay, shows };
-}
-
-test('the shopping example shows a note as unsaved, and keeps it through a reload', async () => {
-  const { page, witness, relay, shows } = await openBehindRelay('shopping');
-  await shows(/^Saved/);
-  await page.evaluate(() => navigator.serviceWorker.ready);
-  relay.cut();
-  await page.getByLabel('Note').fill('written offline');
-  await shows(/1 unsaved/);
-  await page.reload();
-  await shows(/^Offline, 1 unsaved/);
-  assert.equal(await page.getByLabel('Note').inputValue(), 'written offline');
-  relay.isCut = false;
-  await shows(/^Saved/);
-  await witness.reload();
-  const note = witness.getByLabel('Note');
-  await eventually(async () => assert.equal(await note.inputValue(), 'written offline'));
 });
 
 test('a page that is opened without a majority loads once there is one', async () => {
@@ -329,18 +302,22 @@ test('a page that is opened without a majority loads once there is one', async (
   } finally {
     frozen.forEach((node) => cluster.signal(node, 'SIGCONT'));
   }
-  await page.getByText('Connected').waitFor();
+  await page.getByText('Saved', { exact: true }).waitFor();
   await whole(cluster);
 });
 
-test('the queue example says that a call is unsaved until it is', async () => {
-  const { page, witness, relay, shows } = await openBehindRelay('queue');
-  await shows(/^Connected$/);
-  relay.cut();
-  await page.getByLabel('Your name').fill('during the outage');
-  await page.keyboard.press('Enter');
-  await shows(/^Reconnecting, 1 unsaved$/);
-  relay.isCut = false;
-  await shows(/^Connected$/);
-  await witness.getByText('during the outage').waitFor();
+test('the queue example loads again and saves while its own node hangs', async () => {
+  const [page, witness] = await openExample('queue');
+  await page.evaluate(() => navigator.serviceWorker.ready);
+  await page.waitForFunction(() => Object.values(localStorage).some((it) => / .* /.test(it)));
+  cluster.signal(1, 'SIGSTOP');
+  try {
+    await page.reload();
+    await page.getByLabel('Your name').fill('without n1');
+    await page.keyboard.press('Enter');
+    await witness.getByText('without n1').waitFor();
+  } finally {
+    cluster.signal(1, 'SIGCONT');
+  }
+  await whole(cluster);
 });

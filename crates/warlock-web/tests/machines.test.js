@@ -26,7 +26,7 @@ async function furnish(serverCount, pageCount) {
 
 async function newPage(device = browser) {
   pages.push(await visit(device, 'http://queue.local'));
-  await pages.at(-1).getByText('Connected').waitFor();
+  await pages.at(-1).getByText('Saved', { exact: true }).waitFor();
   return pages.at(-1);
 }
 
@@ -120,7 +120,7 @@ describe('machines that move and walk out', () => {
 
   const openByAddress = async (server) => {
     pages.push(await visit(browser, [...server.output.matchAll(/open: (\S+)/g)].at(-1)[1]));
-    await pages.at(-1).getByText('Connected').waitFor();
+    await pages.at(-1).getByText('Saved', { exact: true }).waitFor();
     return pages.at(-1);
   };
 

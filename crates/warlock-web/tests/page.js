@@ -4,8 +4,9 @@ import { WebrtcProvider } from 'y-webrtc';
 import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { register } from '../dist/app/index.js';
-import { connect } from '../dist/index.js';
-import { saved } from '../dist/yjs.js';
+import { combineStatus, connect } from '../dist/index.js';
+import { documentStatus, openDocument, saved } from '../dist/yjs.js';
 import { cutLinks } from './room-page.js';
 
 Object.assign(window, { connect, cutLinks, register, saved, Y, WebrtcProvider, WebsocketProvider });
+Object.assign(window, { combineStatus, documentStatus, openDocument });

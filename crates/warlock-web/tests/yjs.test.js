@@ -8,7 +8,7 @@ import WebSocket from 'ws';
 import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { connect } from 'warlock-web';
-import { openDocument, saved } from 'warlock-web/yjs';
+import { documentStatus, openDocument, saved } from 'warlock-web/yjs';
 import { Stage, visit } from './browser.js';
 import {
   Cluster,
@@ -42,6 +42,25 @@ async function edit(name, node = 1, { protocols = [], of } = {}) {
   providers.push(provider);
   await eventually(() => assert.ok(provider.synced));
   return Object.assign(provider, { text: provider.doc.getText() });
+}
+
+/** A provider from `openDocument`, and a function that waits for a status of it. */
+async function openTracked(t, name, of = cluster) {
+  const warlock = await connect(of.gateway(1), { timeout: PATIENCE_MS, discover: false });
+  t.after(() => warlock.close());
+  const provider = await openDocument(warlock, WebsocketProvider, name, new Y.Doc());
+  providers.push(provider);
+  // Otherwise the other providers of this process would get the changes without a gateway.
+  provider.disconnectBc();
+  provider.disableBc = true;
+  const has = (summary, reason = /^null$/) =>
+    eventually(() => {
+      const { status } = documentStatus(provider);
+      assert.equal(status.summary, summary);
+      assert.match(`${status.reason}`, reason);
+    });
+  await has('Saved');
+  return { provider, has };
 }
 
 const shows = (provider, text) =>
@@ -245,6 +264,20 @@ test('openDocument moves to another node', async () => {
   await shows(await edit(encodeURIComponent('a b/c?')), 'moved');
 });
 
+test('a document with a refused update is saved after a change that removes it', async (t) => {
+  const { provider, has } = await openTracked(t, 'deep');
+  const root = provider.doc.getMap();
+  provider.doc.transact(() => range(1010).reduce((map) => map.set('inner', new Y.Map()), root));
+  await assert.rejects(saved(provider), { code: 'not-saved' });
+  await has('Refused, 1 unsaved', /^Cannot use deep: the update is malformed/);
+  root.set('inner', 'flat');
+  await has('Saved');
+  assert.equal((await edit('deep', 2)).doc.getMap().get('inner'), 'flat');
+  provider.disconnect();
+  await has('Offline', /disconnected/);
+  assert.throws(() => documentStatus(providers.at(-1)), /takes the provider that openDocument/);
+});
+
 test('saved() also covers the update of another tab that the own ones build on', async () => {
   const [author, otherTab] = [await edit('gap'), new Y.Doc()];
   otherTab.getText().insert(0, 'A');
@@ -278,7 +311,7 @@ test('an update that nobody can show keeps no other client from saving', async (
 test('offline work of any size is uploaded, and a full document can be emptied', async (t) => {
   const of = await Cluster.start('--nodes', size(1, 3), '--client.request_timeout_ms', PATIENCE_MS);
   t.after(() => of.stop());
-  const author = await edit('album', 1, { of });
+  const { provider: author, has } = await openTracked(t, 'album', of);
   const pictures = author.doc.getMap('pictures');
   author.disconnect();
   range(2).forEach((it) => pictures.set(`${it}`, new Uint8Array(11 << 20)));
@@ -286,8 +319,10 @@ test('offline work of any size is uploaded, and a full document can be emptied',
   await saved(author);
   pictures.set('too much', new Uint8Array(3 << 20));
   await assert.rejects(saved(author), { code: 'not-saved' });
+  await has('Refused, 1 unsaved', /^Cannot use album: a document has at most/);
   pictures.delete('0');
   await saved(author);
+  await has('Saved');
   const { doc: seen } = await edit('album', size(1, 2), { of });
   assert.deepEqual([...seen.getMap('pictures').keys()].sort(), ['1', 'too much']);
   // Only a write starts a compaction, and not while an earlier one runs.

@@ -1,8 +1,7 @@
 /** A chat whose tabs agree on the order of its lines. Start it with `scripts/example chat`. */
 
 import { Room, type Member, type Status, type WarlockError } from 'warlock-web/room';
-
-const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
+import { byId, element } from '../page.js';
 
 /** Lines that the page keeps. */
 const LINES_MAX = 2000;
@@ -75,10 +74,7 @@ function chat(room: Room): void {
   };
 }
 
-/** What people type goes into `textContent`, so it never becomes markup. */
 function showLine(text: string, from: number, isOwn: boolean): void {
-  const element = (tag: string, textContent: string) =>
-    Object.assign(document.createElement(tag), { textContent });
   const [lines, line, author] = [byId('lines'), element('li', ''), element('b', `Tab ${from}`)];
   author.classList.toggle('own', isOwn);
   line.append(author, element('bdi', text));
@@ -106,7 +102,7 @@ function showStatus({ phase, reason, members, ballot, survives }: Status): void 
   const [own, master] = [members.find((it) => it.isSelf), members.find((it) => it.isMaster)];
   byId('status').textContent =
     phase === 'ready' && master ? `${name(master)} is master` : 'No master';
-  byId('status').classList.toggle('offline', phase !== 'ready');
+  byId('status').classList.toggle('trouble', phase !== 'ready');
   byId('error').textContent = reason;
   byId('role').textContent = own ? `${name(own)}, ${role(own)}` : 'No member';
   byId('members').textContent = members.map((it) => `${name(it)} (${role(it)})`).join(', ');

@@ -1,35 +1,50 @@
 /** A queue for office hours. Start it with `scripts/example queue`. */
 
-import { register } from 'warlock-web/app';
-import { once, showRows } from '../page.js';
-import { init, operations, type Queue, type Ticket } from './queue.js';
+import { register, WarlockError } from 'warlock-web/app';
+import { byId, element, keepFiles, keepFocus, once, showRows } from '../page.js';
+import { showStatus } from '../status.js';
+import { deviceOf, init, operations, version, type Queue, type Ticket } from './queue.js';
 
-const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
+const random = () => crypto.getRandomValues(new Uint8Array(8)).toHex();
 
-const app = register('queue', { init, operations });
-const device = localStorage.getItem('device') ?? crypto.getRandomValues(new Uint32Array(2)).join();
+const app = register('queue', { init, operations, version });
+const device = localStorage.getItem('device') ?? random();
 localStorage.setItem('device', device);
 
-/** Calls that the cluster has not confirmed. A reload would lose them. */
-let unsaved = 0;
-
-app.on('state', render);
-app.on('connect', showStatus);
-app.on('disconnect', ({ code }) => {
-  if (code === 'outdated') location.reload();
-  showStatus();
-});
-onbeforeunload = (event) => (unsaved > 0 && !app.isConnected ? event.preventDefault() : undefined);
+showStatus(app);
+app.on('state', (queue) => keepFocus(() => render(queue)));
+// A page that is outdated from its start would only load the same files again.
+app.on('connect', () => app.on('disconnect', reloadIfOutdated));
+// A reload would lose the calls that wait.
+onbeforeunload = (event) => {
+  const { state, unsaved } = app.status;
+  if (unsaved > 0 && state !== 'unsaved') event.preventDefault();
+};
 
 byId('join').onsubmit = once(() => {
   const value = (id: string) => byId<HTMLInputElement>(id).value;
-  report(app.call('join', { id: device, name: value('name'), question: value('question') }));
+  const id = `${device}:${random()}`;
+  report(app.call('join', { id, name: value('name'), question: value('question') }));
 });
-byId('next').onclick = once(() => report(app.call('next', app.state.current?.id ?? null)));
+byId('next').onclick = once(() => {
+  const { current, waiting } = app.state;
+  if (current) report(app.call('next', current.id));
+  else if (waiting[0]) report(app.call('first', waiting[0].id));
+});
+void keepFiles();
+
+function reloadIfOutdated({ code }: WarlockError): void {
+  if (code === 'outdated') location.reload();
+}
+
+function isOwn(ticket: Ticket | null): boolean {
+  return ticket !== null && deviceOf(ticket.id) === device;
+}
 
 function render({ current, waiting }: Queue): void {
-  const place = waiting.findIndex((ticket) => ticket.id === device) + 1;
-  const hasTicket = place > 0 || current?.id === device;
+  const place = waiting.findIndex(isOwn) + 1;
+  const hasTicket = place > 0 || isOwn(current);
+  document.querySelector('main')!.hidden = false;
   [byId('join').hidden, byId('place').hidden] = [hasTicket, !hasTicket];
   byId('place').textContent = place > 0 ? `You are number ${place}.` : 'It is your turn.';
   byId('current').replaceChildren(...(current ? describe(current) : ['Nobody']));
@@ -45,32 +60,21 @@ function render({ current, waiting }: Queue): void {
 function row(ticket: Ticket): HTMLElement {
   const template = byId<HTMLTemplateElement>('entry').content.firstElementChild!;
   const item = template.cloneNode(true) as HTMLElement;
-  item.classList.toggle('own', ticket.id === device);
+  item.classList.toggle('own', isOwn(ticket));
   item.querySelector('span')!.replaceChildren(...describe(ticket));
-  item.querySelector('button')!.hidden = ticket.id !== device;
-  item.querySelector('button')!.onclick = once(() => report(app.call('leave', device)));
+  item.querySelector('button')!.hidden = !isOwn(ticket);
+  item.querySelector('button')!.onclick = once(() => report(app.call('leave', ticket.id)));
   return item;
 }
 
-/** What people type goes into `textContent`, so it never becomes markup. */
 function describe({ name, question }: Ticket): HTMLElement[] {
-  const element = (tag: string, textContent: string) =>
-    Object.assign(document.createElement(tag), { textContent });
   return [element('bdi', name), element('small', question)];
 }
 
+/** Shows what the rules of the queue throw. The status has the errors of the cluster. */
 function report(call: Promise<void>): void {
   byId('error').textContent = '';
-  unsaved += 1;
-  showStatus();
-  void call
-    .catch((error: Error) => (byId('error').textContent = error.message))
-    .then(() => ((unsaved -= 1), showStatus()));
-}
-
-function showStatus(): void {
-  const parts = [app.isConnected ? 'Connected' : 'Reconnecting'];
-  if (unsaved > 0) parts.push(`${unsaved} unsaved`);
-  byId('status').textContent = parts.join(', ');
-  byId('status').classList.toggle('offline', !app.isConnected);
+  call.catch((error: Error) => {
+    if (!(error instanceof WarlockError)) byId('error').textContent = error.message;
+  });
 }

@@ -1,7 +1,10 @@
 /** The rules of the queue. Every page runs them on the same calls, in the same order. */
 
 export interface Ticket {
-  /** Chosen by the device, so that a reloaded page finds its ticket. */
+  /**
+   * `DEVICE:RANDOM`. The first part lets a reloaded page find its ticket. The second keeps a late
+   * call from acting on a later ticket of the same device.
+   */
   id: string;
   name: string;
   question: string;
@@ -14,6 +17,10 @@ export interface Queue {
 
 const WAITING_MAX = 1000;
 
+export const deviceOf = (id: string): string => id.split(':')[0]!;
+
+export const version = 1;
+
 export const init: Queue = { current: null, waiting: [] };
 
 export const operations = {
@@ -24,7 +31,7 @@ export const operations = {
     const [id, name] = [text(ticket.id, 40), text(ticket.name, 40)];
     if (!id || !name) throw new Error('Enter your name.');
     if (queue.waiting.length === WAITING_MAX) throw new Error('The queue is full.');
-    if (queue.waiting.some((it) => it.id === id)) return;
+    if (queue.waiting.some((it) => deviceOf(it.id) === deviceOf(id))) return;
     queue.waiting.push({ id, name, question: text(ticket.question, 200) });
   },
 
@@ -32,7 +39,12 @@ export const operations = {
     queue.waiting = queue.waiting.filter((ticket) => ticket.id !== id);
   },
 
-  /** It names the ticket that it ends, so two clicks at the same time call only one person. */
+  /** Calls the first person while nobody is served. A late call does not call somebody else. */
+  first(queue: Queue, id: string): void {
+    if (!queue.current && queue.waiting[0]?.id === id) queue.current = queue.waiting.shift()!;
+  },
+
+  /** Ends the turn of the named ticket, so two clicks at the same time call only one person. */
   next(queue: Queue, ended: string | null): void {
     if ((queue.current?.id ?? null) === ended) queue.current = queue.waiting.shift() ?? null;
   },

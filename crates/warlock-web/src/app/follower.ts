@@ -26,6 +26,8 @@ export class Follower<State extends object> {
    */
   #expected: Entry | undefined;
   #isSynced = false;
+  /** The stream has a newer version. The socket stays open, to hear when the stream is deleted. */
+  #isOutdated = false;
 
   constructor(
     private readonly warlock: Warlock,
@@ -37,12 +39,16 @@ export class Follower<State extends object> {
       path: () => `/v1/streams/${encodeURIComponent(key)}${this.#query()}`,
       ping: { kind: 'ping' },
       pingMs: PING_MS,
-      opened: () => ([this.#expected, this.#isSynced] = [history.last, false]),
+      opened: () =>
+        ([this.#expected, this.#isSynced, this.#isOutdated] = [history.last, false, false]),
       received: (message) => this.#take(message),
       lost: (error) => {
         if (error.code === 'not-found' || history.hasGap) history.reset();
-        if (error.code !== 'restarted') events.lost(error);
+        // A deleted stream is no refusal: the next connection creates a new one.
+        if (error.code === 'not-found') events.lost(new WarlockError(error.code, error.detail));
+        else if (error.code !== 'restarted') events.lost(error);
       },
+      stalled: (error) => events.lost(error),
     });
   }
 
@@ -53,7 +59,7 @@ export class Follower<State extends object> {
   }
 
   #take(message: Message): void {
-    if (message.kind === 'pong') return;
+    if (message.kind === 'pong' || this.#isOutdated) return;
     const entries = message.kind === 'entries' ? message.entries : [];
     if (this.#expected && JSON.stringify(entries.shift()) !== JSON.stringify(this.#expected)) {
       this.history.reset();
@@ -63,7 +69,8 @@ export class Follower<State extends object> {
     try {
       entries.forEach((entry) => this.history.take(entry));
     } catch (error) {
-      this.#socket.close();
+      this.#isOutdated = true;
+      this.history.reset();
       return this.events.lost(error as WarlockError);
     }
     this.#isSynced ||= message.kind === 'synced';

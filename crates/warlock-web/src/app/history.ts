@@ -43,7 +43,7 @@ export interface Definition<State, Operations> {
   operations: Operations;
   /**
    * Raise it when the operations change. At the first call of a higher version, or of an operation
-   * that it lacks, a page stops with `outdated` and should reload.
+   * that it lacks, a page is refused with `outdated` and should reload.
    *
    * Keep the meaning of existing operations: a page that loads runs its own code on up to about
    * 1,000 past calls. To roll back, deploy the old code with a still higher version. It skips the

@@ -4,6 +4,12 @@ import { App, type AppEvents, type AppOptions } from './app.js';
 import type { Definition, Operation } from './history.js';
 
 export { WarlockError } from '../client/error.js';
+export {
+  combineStatus,
+  type DroppedChange,
+  type SaveStatus,
+  type StatusSource,
+} from '../status.js';
 export type { App, AppEvents, AppOptions };
 export type { Context, Definition, Operation } from './history.js';
 

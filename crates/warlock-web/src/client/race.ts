@@ -10,6 +10,9 @@ import { Roster } from './roster.js';
 const BACKOFF_MIN_MS = 20;
 const BACKOFF_MAX_MS = 250;
 
+/** The pause while the gateways do not know the page's host, as after the removal of its app. */
+const UNKNOWN_HOST_MS = 2000;
+
 export interface Rules {
   /** After this time without an answer, the next node is asked as well. */
   hedgeMs: number;
@@ -193,7 +196,8 @@ export class Race<T> {
     if (this.#asked?.address) this.nodes.refresh(this.#asked.url);
     this.#isBackingOff = this.#failures >= (this.#rounds + 1) * this.nodes.endpoints.length;
     if (!this.#isBackingOff) return this.#ask(this.#choose(time), time);
-    this.#wait(time + Math.min(BACKOFF_MIN_MS * 2 ** this.#rounds++, BACKOFF_MAX_MS));
+    const backoffMs = Math.min(BACKOFF_MIN_MS * 2 ** this.#rounds++, BACKOFF_MAX_MS);
+    this.#wait(time + (this.#lastError?.code === 'unknown-host' ? UNKNOWN_HOST_MS : backoffMs));
   }
 
   #choose(time: number): Endpoint | undefined {

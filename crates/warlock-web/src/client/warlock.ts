@@ -1,4 +1,4 @@
-/** The client. */
+/** The client of a cluster, and `connect`, which creates one. */
 
 import type { Objects, ObjectsOptions } from '../objects/objects.js';
 import { checkOptions, utf8, within } from '../util.js';
@@ -68,7 +68,8 @@ export interface SetOptions {
  * to its gateways. A page that a gateway serves needs no URL.
  *
  * It fails if the login is refused or no node answers. A page that has connected before starts
- * without a node too, so that its shared objects work offline.
+ * without a node too, so that its shared objects work offline. With `offlineFirst`, every page
+ * does.
  *
  * A client keeps to the cluster that answered first. Nodes of another or a restored cluster refuse
  * it with `other-cluster`. Without URLs, this begins with the first lock or session.
@@ -112,7 +113,7 @@ export class Warlock {
 
   /** @internal */
   static async connect(urls: string | readonly string[] | undefined, options: Options) {
-    const ofObjects = 'group iceServers storage period';
+    const ofObjects = 'group iceServers storage period offlineFirst';
     const ofLogin = 'user password token credentials ca';
     checkOptions('connect', options, `${ofLogin} timeout hedge discover onEvent ${ofObjects}`);
     const { timeout = 10_000, hedge = 1000, onEvent } = options;
@@ -150,6 +151,11 @@ export class Warlock {
   /** @internal */
   get http(): Http {
     return this.#needGateways().http;
+  }
+
+  /** @internal The name under which a browser keeps what belongs to this cluster and user. */
+  get storageName(): string | undefined {
+    return this.#needGateways().storageName;
   }
 
   /** How the keys, locks and channels of this page must begin, if it belongs to an app. */

@@ -27,12 +27,16 @@ export class Copy {
   readonly loaded: Promise<void>;
   isLoaded = false;
   handles = 0;
+  /** Whether the page has had a handle, and so could hear of dropped changes. */
+  wasOpened = false;
   /** Entries that the other tabs are yet to get. */
   #outgoing: Entry[] = [];
   /** The clients that have entries in the storage. */
   readonly #stored = new Set<string>();
   /** The tab from which the entries of each client of another user have come. */
   readonly #bringers = new Map<string, Peer>();
+  /** Why the store has put off the operations of some clients, such as a full quota. */
+  readonly #postponed = new Map<string, WarlockError>();
   #isFlushDue = false;
   /** The storage has an older state. */
   #isStale = false;
@@ -59,8 +63,32 @@ export class Copy {
       this.handles > 0 ||
       !this.isLoaded ||
       this.shared.pending.trusted > 0 ||
-      this.shared.unsaved > 0
+      this.shared.unsaved > 0 ||
+      (!this.wasOpened && this.shared.dropped.list.length > 0)
     );
+  }
+
+  /** Why the store does not take the waiting operations for now. */
+  get postponement(): WarlockError | undefined {
+    const { last } = this.shared.pending;
+    return this.#postponed.entries().find(([client]) => last.has(client))?.[1];
+  }
+
+  /** Notes the store's answer to the operations of a client: an error that may pass, or none. */
+  answered(client: string, error?: WarlockError): void {
+    if (error) this.#postponed.set(client, error);
+    else this.#postponed.delete(client);
+    this.shared.announce();
+  }
+
+  /** Takes over the operations that other tabs of this browser have stored since the load. */
+  async adopt(): Promise<void> {
+    if (!this.isLoaded) return;
+    const entries = await this.around.storage.entries(this.name);
+    entries.forEach(({ client }) => this.#stored.add(client));
+    this.#isStale ||= entries.length > 0;
+    // The other tab may have been ahead of this one. Only a new read shows a real gap.
+    if (this.shared.resume(entries)) this.source.refresh();
   }
 
   /** Takes a message about the confirmed state. */
@@ -71,8 +99,10 @@ export class Copy {
     // Without any state, the next visit could not open the object offline.
     if (isFirst) this.save();
     const { refusal, pending } = this.shared;
-    // These would be executed whenever the cause is gone, long after the page has heard of it.
-    if (refusal?.isPermanent) [...pending.last.keys()].forEach((it) => this.drop(it, refusal));
+    // Kept operations would be executed whenever the cause is gone, long after the page has heard of it.
+    if (update.kind === 'refused' && refusal?.isPermanent) {
+      [...pending.last.keys()].forEach((client) => this.drop(client, refusal));
+    }
     if (update.kind !== 'synced' || this.source.isWaiting) return;
     // The store is as new as it gets, so the operations that these wait for will never come.
     const orphans = this.shared.pending.held.filter((entry) => this.#stored.has(entry.client));
@@ -93,6 +123,7 @@ export class Copy {
   drop(client: string, error?: WarlockError): void {
     if (!error && this.shared.pending.last.get(client)?.isTrusted !== false) return;
     this.#flush();
+    this.#postponed.delete(client);
     const entries = this.shared.drop(client, error);
     if (this.#stored.delete(client)) this.around.storage.drop(this.name, client);
     if (entries.length === 0) return;

@@ -1,6 +1,7 @@
 /** Shared objects as a page uses them. */
 
 import { closedError, type WarlockError } from '../client/error.js';
+import { statusOf, watchStatus, type SaveStatus, type StatusSource } from '../status.js';
 import { isText } from '../util.js';
 import { MEMBER_BYTES_MAX, type Operation } from './protocol.js';
 import type { Shared, Unconfirmed } from './shared.js';
@@ -10,12 +11,14 @@ export interface Hold {
   shared: Shared;
   /** The error if the key holds the other type of object. */
   mismatch(): WarlockError | undefined;
+  /** What keeps the store from serving the object or from saving its changes, for now. */
+  obstacle(): WarlockError | undefined;
   isSynced(): boolean;
   isClosed(): boolean;
   release(): void;
 }
 
-abstract class Handle {
+abstract class Handle implements StatusSource {
   #listeners: (() => void)[] | undefined = [];
 
   /** @internal */
@@ -23,6 +26,27 @@ abstract class Handle {
 
   get name(): string {
     return this.hold.shared.name;
+  }
+
+  /** Whether the object is saved, and if not, why. */
+  get status(): SaveStatus {
+    const { name, unsaved, hold } = this;
+    const isClosed = !this.#listeners || hold.isClosed();
+    const error = isClosed ? closedError() : (this.error ?? hold.obstacle());
+    const isCurrent = !isClosed && hold.isSynced();
+    return statusOf({ name, isCurrent, unsaved, error, dropped: hold.shared.dropped.list });
+  }
+
+  /** Calls `listener` once soon, and then at each change. Returns a function that removes it. */
+  onStatus(listener: (status: SaveStatus) => void): () => void {
+    const subscribe = (changed: () => void) => this.hold.shared.changes.add(changed);
+    return this.#listen(watchStatus(() => this.status, subscribe, listener));
+  }
+
+  /** Empties `status.dropped`. */
+  clearDropped(): void {
+    this.hold.shared.dropped.clear();
+    this.hold.shared.announce();
   }
 
   /** Whether changes of the store reach this tab now, directly or through another tab. */
@@ -130,7 +154,7 @@ export class SharedSet extends Handle implements Iterable<string> {
     return true;
   }
 
-  /** The same as `remove`, under the name that `Set` has for it. */
+  /** An alias of `remove`, with the name that `Set` uses. */
   delete(member: string): boolean {
     return this.remove(member);
   }
@@ -142,7 +166,7 @@ export class SharedSet extends Handle implements Iterable<string> {
 
 /** An integer that every tab may count up or down. */
 export class SharedCounter extends Handle {
-  /** It throws rather than round a value beyond 2^53. */
+  /** The value as a number. Reading it throws rather than round a value beyond 2^53. */
   get value(): number {
     const value = Number(this.bigValue);
     if (Number.isSafeInteger(value)) return value;

@@ -4,3 +4,9 @@ export { connect } from '../client/warlock.js';
 export { SharedCounter, SharedSet } from './handles.js';
 export { Objects, type ObjectsOptions } from './objects.js';
 export type { Unconfirmed } from './shared.js';
+export {
+  combineStatus,
+  type DroppedChange,
+  type SaveStatus,
+  type StatusSource,
+} from '../status.js';

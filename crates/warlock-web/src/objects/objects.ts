@@ -17,13 +17,16 @@ import { Store } from './store.js';
  */
 const DELEGATES = 2;
 
-/** How long a tab that has failed at that is passed over. */
+/** How long a tab that has failed as a delegate is passed over. */
 const UNFIT_MS = 30_000;
 
 /**
  * How long `set` and `counter` wait for the store before they use the state of an earlier visit.
  */
 const CACHED_START_MS = 500;
+
+/** Seconds between two looks for the unsaved changes of a tab that has crashed. */
+const ADOPTION_TICKS = 10;
 
 /** The period of the gateway, for a tab that has not reached one yet. */
 const PERIOD_MS = 7 * 86_400_000;
@@ -52,11 +55,19 @@ export interface ObjectsOptions {
    * can count twice.
    */
   period?: number;
+  /**
+   * Lets a page start in any case. `connect` and the opening of an object then succeed also if no
+   * node answers within `timeout`, or if the cluster refuses. The `status` of the object has the
+   * reason, and the object recovers when the cause is gone. Until the first answer of a node,
+   * `prefix` is empty.
+   */
+  offlineFirst?: boolean;
 }
 
 /**
  * Opens shared objects, which are keys of database 0. A client has up to 256 open, with names of up
- * to 1,024 bytes. Opening a key of another type fails with `WRONGTYPE`.
+ * to 1,024 bytes. Opening a key of another type fails with `WRONGTYPE`, unless the client has the
+ * option `offlineFirst`.
  *
  * An object takes changes from about 130,000 tabs within 8 days.
  */
@@ -67,8 +78,9 @@ export class Objects {
   #mesh: Mesh | undefined;
   /** Why the gateway refuses this client as a whole. */
   #refusal: WarlockError | undefined;
+  #ticks = 0;
 
-  /** @internal It connects when the first object is opened. */
+  /** @internal The client connects when the first object is opened. */
   constructor(
     private readonly http: Http,
     private readonly place: string | undefined,
@@ -137,11 +149,22 @@ export class Objects {
       const error = mismatch();
       if (error) throw error;
     } catch (error) {
-      release();
-      throw error;
+      if (this.options.offlineFirst !== true || signal.aborted) {
+        release();
+        throw error;
+      }
     }
+    copy.wasOpened = true;
+    const obstacle = () => (copy.source.upstream ? copy.postponement : this.#around!.store.error);
     const isSynced = () => copy.source.isSynced && !signal.aborted;
-    return { shared: copy.shared, mismatch, isSynced, isClosed: () => signal.aborted, release };
+    return {
+      shared: copy.shared,
+      mismatch,
+      obstacle,
+      isSynced,
+      isClosed: () => signal.aborted,
+      release,
+    };
   }
 
   async #firstState({ name, shared, source, loaded }: Copy): Promise<void> {
@@ -178,18 +201,23 @@ export class Objects {
   }
 
   #start(): Surroundings {
-    const storage = new Storage(this.place);
+    const storage = new Storage(this.place, () => this.#adopt(storage));
     const store: Store = new Store(this.http, {
-      changed: (error) => this.#storeChanged(store, error),
+      changed: () => this.#storeChanged(store),
       update: (update) => this.#copies.get(update.object)?.update(store, update),
-      acknowledged: (object) => this.#copies.get(object)?.submit(),
+      answered: (object, client, error) => this.#copies.get(object)?.answered(client, error),
+      ready: (object) => this.#copies.get(object)?.submit(),
       refused: (object, client, error) => this.#copies.get(object)?.drop(client, error),
     });
-    void storage.unsavedObjects().then((names) => names.forEach((name) => this.#copy(name)));
+    this.#adopt(storage);
     const timer = setInterval(() => this.#tick(), 1000);
+    const handOver = () => {
+      if (this.#copies.values().some(({ shared }) => shared.unsaved > 0)) storage.handOver();
+    };
     const leave = () => {
       this.#copies.forEach((copy) => copy.save());
       this.#peers.forEach((peer) => peer.link.close());
+      handOver();
     };
     globalThis.addEventListener?.('pagehide', leave);
     onAbort([this.http.closing.signal], () => {
@@ -199,10 +227,19 @@ export class Objects {
       for (const copy of this.#copies.values()) {
         copy.save();
         copy.shared.interrupt(closedError());
+        copy.shared.announce();
       }
+      handOver();
       storage.close();
     });
     return { store, storage, peers: this.#peers, newClient: () => this.#newClient(store) };
+  }
+
+  /** Takes over the unsaved changes that earlier visits and other tabs have left in the browser. */
+  #adopt(storage: Storage): void {
+    void storage.unsavedObjects().then((names) => {
+      if (!this.http.closing.signal.aborted) names.forEach((it) => void this.#copy(it)?.adopt());
+    });
   }
 
   /** An id is used for a seventh of the period, and is valid for a whole one after that. */
@@ -212,14 +249,13 @@ export class Objects {
     return { id: `${usableUntil + (welcome?.aheadMs ?? 0) + period}-${randomId()}`, usableUntil };
   }
 
-  #storeChanged(store: Store, error: WarlockError | undefined): void {
-    // After a gap, the next connection is of use again.
-    this.#refusal = error?.isPermanent && error.code !== 'SERIAL' ? error : undefined;
+  #storeChanged(store: Store): void {
+    this.#refusal = store.error?.isPermanent ? store.error : undefined;
     for (const { shared } of this.#copies.values()) {
-      if (!this.#refusal) break;
+      shared.announce();
+      if (!this.#refusal) continue;
       shared.refusal = this.#refusal;
       shared.interrupt(this.#refusal);
-      shared.announce();
     }
     const { group, iceServers = [] } = this.options;
     if (store.isOnline && group !== undefined && typeof RTCPeerConnection !== 'undefined') {
@@ -259,6 +295,7 @@ export class Objects {
   }
 
   #tick(): void {
+    if (++this.#ticks % ADOPTION_TICKS === 0) this.#adopt(this.#around!.storage);
     this.#peers.forEach((peer) => peer.tick());
     for (const copy of this.#copies.values()) {
       const { upstream } = copy.source;

@@ -1,6 +1,7 @@
 /** One object in one tab: the state that the store has confirmed, and the operations beyond it. */
 
 import { WarlockError } from '../client/error.js';
+import { DroppedChanges, quote } from '../status.js';
 import { Listeners } from '../util.js';
 import { Pending, PENDING_MAX } from './pending.js';
 import type { Entry, Event, Operation, State } from './protocol.js';
@@ -37,6 +38,7 @@ export class Shared {
   readonly pending = new Pending();
   readonly changes = new Listeners<void>();
   readonly losses = new Listeners<Unconfirmed>();
+  readonly dropped: DroppedChanges;
   /** Why the store does not let this tab follow the object. */
   refusal: WarlockError | undefined;
   /** The clients of this tab and of earlier visits that have unsaved operations, with the last. */
@@ -53,7 +55,9 @@ export class Shared {
   constructor(
     readonly name: string,
     private readonly host: Host,
-  ) {}
+  ) {
+    this.dropped = new DroppedChanges(name);
+  }
 
   /** The value that the page sees. It is empty while the key holds no object. */
   get view(): Replica {
@@ -78,15 +82,24 @@ export class Shared {
     }
     const writer = this.#usableWriter() ?? (this.#writer = { ...this.host.newClient(), made: 0 });
     this.#own.set(writer.id, ++writer.made);
+    if (this.dropped.list.length > 0) this.dropped.remove(describe(op));
     this.add([{ client: writer.id, serial: writer.made, op, isTrusted: true }], true);
   }
 
-  /** Takes the operations that an earlier visit has left unsaved. */
-  resume(entries: Entry[]): void {
-    for (const { client, serial } of entries) {
-      if (serial > this.confirmed.serial(client)) this.#own.set(client, serial);
-    }
-    this.add(entries);
+  /**
+   * Takes over the unsaved operations that an earlier visit or another tab has stored. Returns
+   * whether any of them was not yet this tab's own.
+   */
+  resume(entries: Entry[]): boolean {
+    const unsaved = entries.filter(({ client, serial }) => {
+      const known = this.#own.get(client) ?? this.confirmed.serial(client);
+      return serial > known && !this.#voided.has(client);
+    });
+    if (unsaved.length === 0) return false;
+    for (const { client, serial } of unsaved) this.#own.set(client, serial);
+    this.add(unsaved);
+    this.announce();
+    return true;
   }
 
   /** Takes operations, of which some may be known already. */
@@ -179,6 +192,7 @@ export class Shared {
       if ('increment' in op) return { increment: Number(op.increment) };
       return 'add' in op ? { add: op.add } : { remove: op.remove };
     });
+    this.dropped.add(operations.map(describe), error);
     if (this.#waiting.length === 0) this.#failure = error;
     this.interrupt(error);
     this.#unheard.push({ object: this.name, operations, error });
@@ -186,4 +200,12 @@ export class Shared {
     else
       console.warn(`warlock: ${entries.length} changes of ${this.name} were not saved: ${detail}`);
   }
+}
+
+/** An operation in words, for a user who is told that it was dropped. */
+function describe(op: Operation | Unconfirmed['operations'][0]): string {
+  if ('add' in op) return `add ${quote(op.add)}`;
+  if ('remove' in op) return `remove ${quote(op.remove)}`;
+  const amount = Number(op.increment);
+  return amount < 0 ? `decrement by ${-amount}` : `increment by ${amount}`;
 }

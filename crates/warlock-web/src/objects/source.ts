@@ -18,7 +18,7 @@ export interface Downstream {
   update(update: Update): void;
 }
 
-/** Those who wait for one answer of the upstream, each with the position that it has. */
+/** The tabs that wait for one answer of the upstream, each with the position that it has. */
 type Askers = Map<Downstream, string | undefined>;
 
 export class Source {
@@ -30,7 +30,7 @@ export class Source {
 
   constructor(private readonly shared: Shared) {}
 
-  /** Whether it waits for its upstream to catch it up. */
+  /** Whether a request to the upstream has no answer yet. */
   get isWaiting(): boolean {
     return this.#requests.length > 0;
   }
@@ -57,7 +57,12 @@ export class Source {
 
   /** Asks again after a refusal, whose cause may be gone. */
   retry(): void {
-    if (this.shared.refusal && !this.isWaiting) this.#request(new Map());
+    if (this.shared.refusal && !this.isWaiting) this.refresh();
+  }
+
+  /** Asks for a new read of the store. */
+  refresh(): void {
+    this.#request(new Map());
   }
 
   /** Takes a message of the upstream. Returns whether the confirmed state has changed. */
@@ -74,7 +79,7 @@ export class Source {
       this.#followers.forEach((follower) => follower.update(update));
       return true;
     } else if (!this.isWaiting) {
-      this.#request(new Map());
+      this.refresh();
     }
     return false;
   }

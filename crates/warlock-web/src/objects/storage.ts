@@ -9,17 +9,21 @@ const [STATES, ENTRIES] = ['states', 'entries'];
 /** Sorts behind every string and number in a key. */
 const END: IDBValidKey = [];
 
-/** Without IndexedDB, as in Node, it keeps nothing. */
+/** The storage of one user and cluster. Without IndexedDB, as in Node, it keeps nothing. */
 export class Storage {
   readonly #opened: Promise<IDBDatabase | undefined>;
+  #tabs: BroadcastChannel | undefined;
   #writes: ((transaction: IDBTransaction) => void)[] = [];
 
-  constructor(name: string | undefined) {
+  /** `handedOver` is called when another tab with this storage has left unsaved operations. */
+  constructor(name: string | undefined, handedOver: () => void) {
     const isPossible = name !== undefined && typeof indexedDB !== 'undefined';
     this.#opened = isPossible ? open(name).catch(complain) : Promise.resolve(undefined);
+    this.#tabs = isPossible ? new BroadcastChannel(name) : undefined;
+    this.#tabs?.addEventListener('message', handedOver);
   }
 
-  /** Whether it keeps anything. */
+  /** Whether the storage keeps anything. */
   async isOpen(): Promise<boolean> {
     return (await this.#opened) !== undefined;
   }
@@ -33,9 +37,20 @@ export class Storage {
   async load(object: string): Promise<{ state: State | undefined; entries: Entry[] }> {
     const [state, entries] = await Promise.all([
       this.#read(STATES, (store) => store.get(object) as IDBRequest<State | undefined>),
-      this.#read(ENTRIES, (store) => store.getAll(keysUnder([object])) as IDBRequest<Entry[]>),
+      this.entries(object),
     ]);
-    return { state, entries: entries ?? [] };
+    return { state, entries };
+  }
+
+  /** The unsaved operations on an object, of all tabs. */
+  async entries(object: string): Promise<Entry[]> {
+    const ask = (store: IDBObjectStore) => store.getAll(keysUnder([object])) as IDBRequest<Entry[]>;
+    return (await this.#read(ENTRIES, ask)) ?? [];
+  }
+
+  /** Tells the other tabs of this browser to save the operations of this one. */
+  handOver(): void {
+    this.#tabs?.postMessage(null);
   }
 
   add(object: string, entries: readonly Entry[]): void {
@@ -62,6 +77,8 @@ export class Storage {
   }
 
   close(): void {
+    this.#tabs?.close();
+    this.#tabs = undefined;
     void this.#opened.then((database) => database?.close());
   }
 

@@ -11,11 +11,13 @@ import type { Upstream } from './source.js';
 const RETRY_MS = 1000;
 
 export interface StoreEvents {
-  /** The connection is ready, or has ended. */
-  changed(error?: WarlockError): void;
+  /** `isOnline` or `error` has changed. */
+  changed(): void;
   update(update: Update): void;
+  /** The store has executed operations of a client, or has put them off with an error. */
+  answered(object: string, client: string, error?: WarlockError): void;
   /** The object may have further operations to submit. */
-  acknowledged(object: string): void;
+  ready(object: string): void;
   /** The store will never execute the remaining operations of a client. */
   refused(object: string, client: string, error: WarlockError): void;
 }
@@ -30,6 +32,8 @@ export class Store implements Upstream {
   /** The last greeting of a gateway, and by how much the cluster's date was ahead then. */
   welcome: (Welcome & { aheadMs: number }) | undefined;
   isOnline = false;
+  /** Why there is no connection. It is undefined during the first attempt. */
+  error: WarlockError | undefined;
   readonly #socket: Socket<FromStore>;
   readonly #progress = new Map<string, Map<string, Progress>>();
 
@@ -42,11 +46,8 @@ export class Store implements Upstream {
       ping: { kind: 'ping' },
       pingMs: 1000,
       received: (message) => this.#take(message),
-      lost: (error) => {
-        this.isOnline = false;
-        this.#progress.clear();
-        events.changed(error);
-      },
+      lost: (error) => this.#lose(error),
+      stalled: (error) => this.#lose(error),
     });
   }
 
@@ -83,28 +84,37 @@ export class Store implements Upstream {
   #take(message: FromStore): void {
     if (message.kind === 'welcome') {
       this.welcome = { ...message, aheadMs: message.date - Date.now() };
-      this.isOnline = true;
+      [this.isOnline, this.error] = [true, undefined];
       this.events.changed();
     } else if (message.kind === 'ack') {
+      this.events.answered(message.object, message.client);
       this.#resume(message.object, message.client, message.through);
     } else if (message.kind === 'expected') {
       this.events.refused(message.object, message.client, forgotten());
     } else if (message.kind === 'refused' && message.client !== null) {
       const [object, client, error] = [message.object, message.client, WarlockError.of(message)];
-      if (error.isPermanent) this.events.refused(object, client, error);
-      else setTimeout(() => this.#resume(object, client, 0), RETRY_MS);
+      if (error.isPermanent) return this.events.refused(object, client, error);
+      this.events.answered(object, client, error);
+      setTimeout(() => this.#resume(object, client, 0), RETRY_MS);
     } else if (message.kind !== 'pong') {
       this.events.update(message);
     }
   }
 
+  #lose(error: WarlockError): void {
+    // After a gap in the serial numbers, the next connection is of use again.
+    [this.isOnline, this.error] = [false, error.code === 'SERIAL' ? undefined : error];
+    this.#progress.clear();
+    this.events.changed();
+  }
+
   #resume(object: string, client: string, through: number): void {
     this.#progress.get(object)?.set(client, { through, isSending: false });
-    this.events.acknowledged(object);
+    this.events.ready(object);
   }
 }
 
-/** For operations whose predecessors the store does not have. */
+/** The error for operations whose predecessors the store does not have. */
 export function forgotten(): WarlockError {
   const detail = 'the cluster lacks the earlier changes: they are too old, or it was restored';
   return new WarlockError('EXPIRED', detail, 'unknown', 409);

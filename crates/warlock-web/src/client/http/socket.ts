@@ -1,18 +1,17 @@
 /** A WebSocket that moves to another node when its own fails or falls silent. */
 
+import { isRefusal } from '../../status.js';
 import { onAbort, pause, type Signal } from '../../util.js';
 import { closedError, WarlockError, type Problem } from '../error.js';
 import type { Endpoint } from '../nodes.js';
 import { nodeProcess, type Outgoing } from '../system.js';
+import { diagnose, isLockout } from './diagnosis.js';
 import type { Http } from './http.js';
 import { pinnedTo } from './request.js';
 
 /** Connections are cheap, so a second node is tried soon. */
 const CONNECT_HEDGE_MS = 100;
 const CONNECT_MAX_MS = 5000;
-
-/** After so long without a connection, a request finds out whether the login is at fault. */
-const DIAGNOSIS_MS = 1000;
 
 /** Pings without any message, after which the node counts as gone. */
 const MISSED_MIN = 3;
@@ -27,8 +26,10 @@ export interface Route<Incoming> {
   pingMs: number;
   opened?(): void;
   received(message: Incoming): void;
-  /** The connection has ended, or none can be made. Unless it is closed now, it tries again. */
+  /** The connection has ended, or none can be made. An open `Socket` then tries again. */
   lost(error: WarlockError): void;
+  /** The socket is still connecting, and a request has failed with this error meanwhile. */
+  stalled?(error: WarlockError): void;
 }
 
 type Configurable = new (url: string | URL, protocols: unknown, options: object) => WebSocket;
@@ -64,7 +65,7 @@ export async function webSocketClass(
 export class Socket<Incoming> {
   readonly #ending = new AbortController();
   #current: { socket: WebSocket; drop(error: WarlockError): void } | undefined;
-  /** It grows while connections time out, because one large message may take that long. */
+  /** The limit grows while connections time out, because one large message may take that long. */
   #missedMax = MISSED_MIN;
 
   constructor(
@@ -100,18 +101,28 @@ export class Socket<Incoming> {
       const began = performance.now();
       const error = await this.#connect().catch((it: WarlockError) => it);
       if (signal.aborted) return;
+      if (!error) continue;
       this.route.lost(error);
-      if (performance.now() - began > BACKOFF_MAX_MS && !error.isPermanent) failures = 0;
+      if (performance.now() - began > BACKOFF_MAX_MS && !isRefusal(error)) failures = 0;
       if (failures > 1) await pause(Math.min(10 * 2 ** failures, BACKOFF_MAX_MS), signal);
     }
   }
 
-  /** Connects, and resolves with the reason when that connection has ended. */
-  async #connect(): Promise<WarlockError> {
-    const connecting = new AbortController();
-    const undo = onAbort([this.#ending.signal], () => connecting.abort());
+  /**
+   * Connects, and resolves with the reason when that connection has ended. After a lockout it
+   * resolves without one, as soon as the gateways take the client again.
+   */
+  async #connect(): Promise<WarlockError | undefined> {
+    const [connecting, diagnosing] = [new AbortController(), new AbortController()];
+    const stop = () => (connecting.abort(), diagnosing.abort());
+    const undo = onAbort([this.#ending.signal], stop);
     let refusal: WarlockError | undefined;
-    void this.#diagnose(connecting.signal).then((error) => (refusal = error) && connecting.abort());
+    const diagnosis = diagnose(this.http, diagnosing.signal, (error) => {
+      if (!isRefusal(error)) return this.route.stalled?.(error);
+      refusal ??= error;
+      connecting.abort();
+      if (isLockout(refusal)) this.route.lost(error);
+    });
     const attempt = async (endpoint: Endpoint, over: Signal) => {
       const { url, address } = endpoint;
       const Class = await webSocketClass(this.http, address);
@@ -142,24 +153,17 @@ export class Socket<Incoming> {
     const race = { hedgeMs: CONNECT_HEDGE_MS, timeoutMs: Infinity, signal: connecting.signal };
     try {
       const { ended } = await this.http.nodes.race(attempt, race);
-      connecting.abort();
+      stop();
       return await ended;
     } catch (error) {
       this.restart();
-      return refusal ?? (error as WarlockError);
+      if (!refusal || !isLockout(refusal)) return refusal ?? (error as WarlockError);
+      await diagnosis;
+      return undefined;
     } finally {
+      stop();
       undo();
     }
-  }
-
-  /** A browser hides why a handshake was refused. Resolves with a refusal of the login, if any. */
-  async #diagnose(signal: AbortSignal): Promise<WarlockError | undefined> {
-    while (await pause(DIAGNOSIS_MS, signal).then(() => !signal.aborted)) {
-      const ping = { method: 'POST', path: '/v1/command', body: ['PING'] };
-      const error: unknown = await this.http.read({ ...ping, signal }).catch((it: unknown) => it);
-      if (error instanceof WarlockError && error.isPermanent) return error;
-    }
-    return undefined;
   }
 
   #serve(endpoint: Endpoint, socket: WebSocket): Promise<WarlockError> {
@@ -173,7 +177,7 @@ export class Socket<Incoming> {
         if (error.code !== 'restarted' && !error.isPermanent) this.http.nodes.demote(endpoint);
         resolve(error);
       };
-      // It counts pings and not time, because a browser may have held this page up.
+      // The timer counts pings and not time, because a browser may have held this page up.
       const timer = setInterval(() => {
         if (++missed < this.#missedMax) return this.send(this.route.ping);
         this.#missedMax = Math.min(2 * this.#missedMax, MISSED_MAX);

@@ -42,8 +42,9 @@ export class HttpTransport implements Transport {
   /** How the names of an app's page must begin. */
   prefix = '';
   readonly #discovers: boolean;
+  readonly #isOfflineFirst: boolean;
   /** The name under which a browser remembers this cluster and user. */
-  readonly #storageName: string | undefined;
+  readonly storageName: string | undefined;
 
   constructor(settings: Settings, options: ObjectsOptions) {
     this.nodes = settings.nodes;
@@ -51,14 +52,15 @@ export class HttpTransport implements Transport {
     this.timeoutMs = settings.timeoutMs;
     this.hedgeMs = settings.hedgeMs;
     this.#discovers = settings.discover;
+    this.#isOfflineFirst = options.offlineFirst === true;
     this.http = new Http(this.nodes, this.credentials, this.timeoutMs, this.hedgeMs);
     this.closing = this.http.closing;
     // Whose a token is would be unknown offline.
     const { login } = this.credentials;
     const user = login.token === undefined ? (login.user ?? 'default') : undefined;
     const { storage = user && `${user} ${[...this.nodes.given].sort().join(' ')}` } = options;
-    this.#storageName = storage ? `warlock ${storage}` : undefined;
-    this.objects = new Objects(this.http, this.#storageName, options);
+    this.storageName = storage ? `warlock ${storage}` : undefined;
+    this.objects = new Objects(this.http, this.storageName, options);
   }
 
   get cluster(): string | undefined {
@@ -73,8 +75,9 @@ export class HttpTransport implements Transport {
       await this.#greet(typeof prefix === 'string' ? OFFLINE_START_MS : this.timeoutMs, false);
     } catch (error) {
       if (!(error instanceof WarlockError)) throw error;
-      if (typeof prefix !== 'string' || error.isPermanent) throw error.withOutcome('not-executed');
-      this.prefix = prefix;
+      const goesOn = this.#isOfflineFirst || (typeof prefix === 'string' && !error.isPermanent);
+      if (!goesOn) throw error.withOutcome('not-executed');
+      this.prefix = prefix ?? '';
     }
     if (this.#discovers) void this.#discover();
   }
@@ -160,7 +163,7 @@ export class HttpTransport implements Transport {
 
   /** A browser may forbid its storage. */
   #storage<T>(use: (storage: Storage, name: string) => T): T | undefined {
-    const name = this.#storageName;
+    const name = this.storageName;
     try {
       return name && typeof document !== 'undefined' ? use(localStorage, name) : undefined;
     } catch {
