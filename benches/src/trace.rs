@@ -14,7 +14,7 @@ use warlock_support::process::OwnedProcess;
 
 use crate::{Context as _, Error, Result};
 
-/// A trace of all threads of one process, from attaching to [`Trace::finish`].
+/// A trace of the threads of one process, from attaching to [`Trace::finish`].
 #[derive(Debug)]
 pub struct Trace {
     strace: OwnedProcess,
@@ -24,13 +24,31 @@ pub struct Trace {
 impl Trace {
     /// Attaches to `pid`, with scratch files in `directory`.
     pub fn attach(pid: u32, directory: &Path) -> Result<Self> {
+        Self::attach_except(pid, &[], directory)
+    }
+
+    /// Attaches to the threads of `pid` whose names begin with none of `skipped`. If any thread is
+    /// skipped, so are those that start later.
+    pub fn attach_except(pid: u32, skipped: &[&str], directory: &Path) -> Result<Self> {
         let (summary, log) = (directory.join("strace.txt"), directory.join("strace.log"));
+        let threads = fs::read_dir(format!("/proc/{pid}/task")).context("list of threads")?;
+        let (others, traced): (Vec<_>, Vec<_>) = threads.flatten().partition(|thread| {
+            let name = fs::read_to_string(thread.path().join("comm")).unwrap_or_default();
+            skipped.iter().any(|it| name.starts_with(it))
+        });
         let mut command = Command::new("strace");
-        command.args(["-f", "-c", "-p", &pid.to_string(), "-o"]).arg(&summary);
-        let mut strace = OwnedProcess::spawn(&mut command, "strace", &log)?;
+        let lines = if others.is_empty() {
+            command.args(["-f", "-p", &pid.to_string()]);
+            1
+        } else {
+            command.args(traced.iter().flat_map(|it| ["-p".into(), it.file_name()]));
+            traced.len()
+        };
+        let mut strace =
+            OwnedProcess::spawn(command.args(["-c", "-o"]).arg(&summary), "strace", &log)?;
         strace.wait_until(Duration::from_secs(10), || {
             let text = fs::read_to_string(&log).unwrap_or_default();
-            Ok(text.contains(" attached").then_some(()))
+            Ok((text.contains(" attached") && text.lines().count() >= lines).then_some(()))
         })?;
         Ok(Self { strace, summary })
     }

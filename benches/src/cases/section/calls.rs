@@ -24,11 +24,25 @@ const SECTIONS_MIN: u64 = 100;
 /// The cheapest round counts, because the others may include one-time work and timers.
 const ROUNDS: usize = 3;
 
-/// Go's monitor thread and Java's compiler make these calls. Their number depends on the time that
-/// a run takes, and not on its sections.
+/// The compilers, garbage collectors and timers of the JVM and of V8. Their calls depend on the
+/// time that a run takes, and not on its sections, so a busy machine would raise the count.
+const RUNTIME_THREADS: [&str; 10] = [
+    "C1 Compiler",
+    "C2 Compiler",
+    "G1 ",
+    "GC Thread",
+    "VM ",
+    "Service Thread",
+    "Monitor Deflati",
+    "Sweeper thread",
+    "V8Worker",
+    "DelayedTaskSche",
+];
+
+/// Go's monitor thread makes these calls, for the same reason. It has no name of its own.
 const POLLING: [&str; 3] = ["gettid", "nanosleep", "sched_yield"];
 
-/// Counts the calls of all threads while one task runs sections.
+/// Counts the calls of a library's threads while one task runs sections.
 pub fn measure(root: &Path, options: &WarlockOptions, _: Plan) -> Result<Vec<Bar>> {
     let mut warlock = Warlock::start(root, options)?;
     let master = warlock.master()?;
@@ -48,7 +62,7 @@ pub fn measure(root: &Path, options: &WarlockOptions, _: Plan) -> Result<Vec<Bar
 
 /// The calls for a section, and the names of the commonest.
 fn count(driver: &mut Driver, root: &Path) -> Result<(f64, String)> {
-    let (trace, mut sections) = (Trace::attach(driver.pid(), root)?, 0);
+    let (trace, mut sections) = (Trace::attach_except(driver.pid(), &RUNTIME_THREADS, root)?, 0);
     while sections < SECTIONS_MIN {
         sections += driver.run_for(RUN)?;
     }
