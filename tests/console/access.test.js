@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { once } from 'node:events';
 import { createServer, get, request } from 'node:http';
-import { Cluster, confirm, launch, logIn, open, press, sees, visit } from './harness.js';
+import { Cluster, buttons, confirm, launch, logIn, open, press, sees, visit } from './harness.js';
 import { adminPath } from './harness.js';
 
 let cluster, browser;
@@ -152,6 +152,8 @@ test('an operator forces a lock, and cannot close the session of another', async
   await confirm(page, 'Force release');
   await sees(page, 'two no longer holds both');
   await sees(page, 'by oncall: it hangs');
+  const actions = ['SNAPSHOT', 'TRANSFER', 'REMOVE'].map((it) => `WARLOCK","${it}`);
+  assert.deepEqual(await buttons(page, 'cluster', ...actions), []);
   await cluster.ask('ACL SETUSER default on >password');
   const id = await cluster.ask('SESSION.OPEN 600000', { login: 'default:password' });
   await visit(page, `sessions/${id}`);

@@ -41,13 +41,25 @@ export async function visit(page, view) {
 }
 
 /** Waits until the page shows this text. */
-export const sees = (page, text) => page.getByText(text).first().waitFor();
+export const sees = (page, text) =>
+  page.getByText(text).filter({ visible: true }).first().waitFor();
 
 export const press = (page, name) => page.getByRole('button', { name }).first().click();
 
 /** Presses a button of the open dialog. */
 export const confirm = (page, name) =>
   page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
+
+/** The texts of the buttons on a page, once the node has said which commands its user may run. */
+export async function buttons(on, view, ...commands) {
+  const asked = commands.map((words) =>
+    on.waitForResponse((it) => it.request().postData()?.includes(`"ALLOWED","${words}"`)),
+  );
+  await visit(on, view);
+  for (const response of asked) await (await response).finished();
+  await on.evaluate(() => new Promise((done) => setTimeout(done)));
+  return on.locator('main section button, main .card button').allInnerTexts();
+}
 
 export async function logIn(page, user, password) {
   await page.getByLabel('User', { exact: true }).fill(user);

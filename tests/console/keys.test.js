@@ -112,7 +112,7 @@ for (const backend of ['memory', 'redis']) {
       ['Delete', 'SADD c a b', 'SREM c a', 'SADD c x'],
       ['Delete', 'ZADD c 1 a', 'ZADD c 2 a'],
       ['Delete', 'XADD c 1-1 f v', 'XADD c MAXLEN 1 2-1 f v'],
-      ...(backend === 'redis' ? [] : [['Delete', 'XADD c 1-1 f v', 'XGROUP CREATE c readers 0']]),
+      ['Delete', 'XADD c 1-1 f v', 'XGROUP CREATE c readers 0'],
       ['Delete', 'SETRANGE c 40000000 x', 'SETRANGE c 5 y'],
       ['Delete', 'SETRANGE c 3000000 x', 'SETRANGE c 2000000 y'],
       ['Expire', 'SET c A PX 600000', 'SET c B PX 600000'],
@@ -124,9 +124,10 @@ for (const backend of ['memory', 'redis']) {
       await visit(page, 'keys');
       for (const line of ['DEL c', write]) await cluster.ask(line);
       await visit(page, 'keys/c');
-      const pinned = page.waitForResponse((it) => it.request().postData()?.includes('EVAL'));
+      const pinned = page.waitForResponse((it) => it.request().postData()?.startsWith('["EVAL'));
       await press(page, action);
       await pinned;
+      await page.locator('dialog .facts').waitFor();
       for (const change of changes) await cluster.ask(change);
       const look = write.startsWith('SETRANGE') ? 'BITCOUNT c' : 'DUMP c';
       const state = () => Promise.all([look, 'PTTL c'].map((it) => cluster.ask(it)));
@@ -177,13 +178,21 @@ test('an action changes only what its dialog names, and pages show what is there
   await sees(page, 'This key is large');
   await confirm(page, 'Delete');
   await sees(page, 'No such key');
-  await cluster.ask('RPUSH q:jobs a b');
+  await cluster.ask('RPUSH q:jobs a b a c a');
   await cluster.ask('WARLOCK QUOTA SET q: 1');
   await eventually(() => assert.rejects(cluster.ask('RPUSH q:jobs c')));
   await visit(page, 'keys/q:jobs');
-  await press(page, 'Remove 1');
+  await press(page, 'Remove 2');
   await confirm(page, 'Remove');
-  await eventually(async () => assert.notEqual(await cluster.ask('LINDEX q:jobs 1'), 'b'));
+  await sees(page, '2 is removed');
+  assert.deepEqual(await cluster.ask('LRANGE q:jobs 0 -1'), ['a', 'b', 'c', 'a']);
+  await cluster.ask('XADD events 1-1 f v');
+  await visit(page, 'keys/events');
+  await cluster.ask('XGROUP CREATE events late-readers 0');
+  await press(page, 'Delete');
+  await page.getByRole('dialog').getByText('late-readers').waitFor();
+  await confirm(page, 'Delete');
+  await sees(page, 'No such key');
   assert.deepEqual(page.faults, []);
   await page.context().close();
 });

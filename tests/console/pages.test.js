@@ -120,7 +120,7 @@ test('an action whose outcome is unknown says so, and is not repeated', async ()
   await visit(page, 'locks/unknown');
   let sent = 0;
   await page.route('**/v1/command', (route) => {
-    if (!route.request().postData().includes('LOCK.FORCE')) return route.continue();
+    if (!route.request().postData().startsWith('["LOCK.FORCE')) return route.continue();
     sent += 1;
     return route.fulfill({ status: 504, json: { code: 'UNKNOWN', detail: 'no decision in time' } });
   });
@@ -184,7 +184,6 @@ test('a user with a prefix is that of warlock-admin user add, and sees Live', as
   const folder = mkdtempSync(join(tmpdir(), 'warlock-user-'));
   cluster.admin(1, 'user', 'add', 'by-tool', '--prefix', 'a[1]:', '--out', join(folder, 'login'));
   rmSync(folder, { recursive: true });
-  await cluster.ask('ACL SETUSER by-tool +warlock|watch');
   const users = cluster.admin(1, 'exec', 'ACL', 'LIST').split('\n');
   // The order of the rules for keys and channels has no effect.
   const [byForm, byTool] = ['by-form', 'by-tool'].map((name) => {

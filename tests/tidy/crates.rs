@@ -59,8 +59,8 @@ const CORE_LIBRARIES: &[(&str, &str)] = &[
     // Without its default features, `time` is a calendar and has no clock.
     (
         "warlock-node",
-        "bytes dashmap hex hmac parking_lot serde serde_json sha2 subtle thiserror time tracing \
-         xxhash-rust",
+        "base64 bytes dashmap hex hmac parking_lot serde serde_json sha2 subtle thiserror time \
+         tracing xxhash-rust",
     ),
     ("warlock-paxos", "bytes thiserror wincode"),
     ("warlock-rdb", "crc thiserror"),

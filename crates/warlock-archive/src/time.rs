@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Serialize, Serializer};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use warlock_node::Date;
 
 /// Microseconds since the Unix epoch. The text form is RFC 3339, and loses nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,12 +41,7 @@ impl FromStr for Time {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339);
-        let date = parse(text).map_err(|_| match parse(&format!("{text}Z")) {
-            Ok(_) => "it needs a zone: add Z for UTC, or an offset such as +01:00",
-            Err(_) => "write it like '2027-01-09 02:00:00Z' or '2027-01-09 03:00:00+01:00'",
-        })?;
-        u64::try_from(date.unix_timestamp_nanos() / 1000).map(Self).map_err(|_| "it is before 1970")
+        text.parse().map(|Date(micros)| Self(micros))
     }
 }
 

@@ -4,6 +4,7 @@ import { Problem, connection } from './lib/api.js';
 import { plain } from './lib/bytes.js';
 import { h } from './lib/dom.js';
 import { empty, heading } from './lib/parts.js';
+import { forgetRights } from './lib/rights.js';
 import { parseAddress, word } from './lib/view.js';
 import { loginPage } from './login.js';
 import { accessPage } from './pages/access.js';
@@ -42,6 +43,7 @@ const missingPage = () => [
 
 let leaving = new AbortController();
 let isLoggingIn = false;
+let openPath = '';
 
 const shell = createShell(
   [...PAGES].map(([name, [title]]) => [name, title]),
@@ -64,6 +66,10 @@ function showPage() {
   const render = subject === undefined ? list : (single ?? missingPage);
   const wasSearching = document.activeElement?.closest('.search');
   const noteFresh = shell.open(page || 'cluster');
+  // While the next page of a list loads, the view keeps its height and so its scroll position.
+  const [path] = location.hash.split('?');
+  shell.main.style.minHeight = path === openPath ? `${shell.main.offsetHeight}px` : '';
+  openPath = path;
   shell.main.replaceChildren(...render({ subject, query, signal: leaving.signal, noteFresh }));
   const names = subject === undefined ? [] : [plain(subject)];
   document.title = [...names, title, 'Warlock'].join(' \u00b7 ');
@@ -87,6 +93,7 @@ function showLogin(isOptional) {
 
 function restart() {
   isLoggingIn = false;
+  forgetRights();
   shell.start();
   showPage();
   // Most users may not see the cluster, and have not asked for it.

@@ -23,12 +23,11 @@ const FILES: &[(&str, &str)] = files![
     "index.html" "icon.svg" "style/base.css" "style/layout.css" "style/parts.css" "style/pages.css"
     "main.js" "shell.js" "login.js"
     "lib/api.js" "lib/bytes.js" "lib/chart.js" "lib/dialog.js" "lib/dom.js" "lib/format.js"
-    "lib/parts.js" "lib/view.js"
+    "lib/paging.js" "lib/parts.js" "lib/rights.js" "lib/view.js"
     "pages/access.js" "pages/changes.js" "pages/clients.js" "pages/cluster.js" "pages/edits.js"
-    "pages/history.js" "pages/key.js" "pages/keys.js" "pages/live.js" "pages/lock.js"
-    "pages/locks.js"
-    "pages/sessions.js" "pages/speed.js" "pages/topology.js" "pages/unchanged.js" "pages/usage.js"
-    "pages/values.js"
+    "pages/force.js" "pages/history.js" "pages/key.js" "pages/keys.js" "pages/live.js"
+    "pages/lock.js" "pages/locks.js" "pages/session-locks.js" "pages/sessions.js" "pages/speed.js"
+    "pages/topology.js" "pages/unchanged.js" "pages/usage.js" "pages/values.js"
 ];
 
 /// The routes under `/ui/`.

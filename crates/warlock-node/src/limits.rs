@@ -36,6 +36,10 @@ pub const HISTORY_COUNT_MAX: usize = 10_000;
 /// gap stands for the older ones.
 pub const HISTORY_HIDDEN_MAX: usize = 10_000;
 
+/// The [cost](warlock_store::Pattern::cost) of matching names at which a page of the lock history
+/// ends. Only long names and patterns with wildcards in their middle reach it.
+pub(crate) const HISTORY_MATCH_WORK: u64 = 100_000;
+
 /// Limit (locks): Lost locks that a node logs in ten seconds. One line sums up the others.
 pub const LOSSES_LOGGED_MAX: u32 = 100;
 

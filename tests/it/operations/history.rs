@@ -81,6 +81,73 @@ fn h2_a_loss_outlasts_a_restart_of_all_nodes_and_the_loss_of_one() {
 }
 
 #[test]
+fn h3_a_node_that_has_caught_up_from_a_snapshot_names_its_gap_and_the_tool_fills_it() {
+    let mut cluster = builder()
+        .set("wal.segment_bytes", "1048576")
+        .set("wal.snapshot_after_bytes", "1048576")
+        .start();
+    let (master, away) = (cluster.master(), cluster.follower());
+    command(cluster.node(master), "LOCK.ACQUIRE job before PX 1");
+    eventually("the loss is saved", || is_saved(cluster.node(away), "before"));
+    cluster.node_mut(away).terminate();
+    command(cluster.node(master), "LOCK.ACQUIRE job missed PX 1");
+    eventually("the loss is saved", || {
+        let said = recorded(cluster.node(master), "job")?;
+        if said["holds"][1].is_object() { Ok(()) } else { Err(said.to_string()) }
+    });
+    // A node keeps the log since its last snapshot but one.
+    for _ in 0..4 {
+        command(cluster.node(master), &format!("SET filler {}", "x".repeat(1_500_000)));
+        cluster.others(away).into_iter().for_each(|id| snapshot(cluster.node(id)));
+    }
+    cluster.node_mut(away).start();
+    cluster.await_ready();
+    cluster.await_agreement();
+    let owners = |answer: &Json| {
+        Vec::from_iter(answer["holds"].as_array().unwrap().iter().map(|it| it["owner"].clone()))
+    };
+    let own = await_loss(cluster.node(away), "job");
+    assert_eq!(owners(&own), ["before"]);
+    assert_eq!(own["gaps"][0]["reason"], "away", "{own}");
+    let merged = done(cluster.node(away), &["--json", "history", "job", "--lost"]);
+    let merged: Json = serde_json::from_str(&merged).unwrap();
+    assert_eq!(
+        (owners(&merged), &merged["gaps"]),
+        (vec![json!("missed"), json!("before")], &json!([]))
+    );
+}
+
+#[test]
+fn h3_full_files_stay_bounded_and_keep_the_newest_holds_over_a_restart() {
+    // Each hold lasts over a second, so all are of one kind on a machine of any speed.
+    const FLOOD: &str = "local start = string.rep('x', 1000) .. ARGV[1] .. ':' \
+        for i = 1, 500 do redis.call('LOCK.ACQUIRE', start .. i, 'flood', 'PX', 1100) end";
+    let mut cluster = builder().nodes(1).start();
+    command(cluster.node(1), "LOCK.ACQUIRE oldest me PX 1100");
+    await_loss(cluster.node(1), "oldest");
+    let mut client = cluster.node(1).connect();
+    for round in 0..20 {
+        client.fate(&["EVAL", FLOOD, "0", &round.to_string()]).done().unwrap();
+    }
+    let folder = cluster.node(1).data.join("history");
+    eventually("the flood has replaced the first hold", || {
+        let said = recorded(cluster.node(1), "oldest")?;
+        if said["holds"] == json!([]) { Ok(()) } else { Err(said.to_string()) }
+    });
+    command(cluster.node(1), "LOCK.ACQUIRE newest last-owner PX 1100");
+    await_loss(cluster.node(1), "newest");
+    snapshot(cluster.node(1));
+    cluster.node_mut(1).terminate();
+    let files = fs::read_dir(folder).unwrap().map(|it| it.unwrap().metadata().unwrap().len());
+    assert!((7 << 20..9 << 20).contains(&files.sum::<u64>()));
+    cluster.node_mut(1).start();
+    cluster.await_ready();
+    assert_eq!(await_loss(cluster.node(1), "newest")["holds"][0]["owner"], "last-owner");
+    let shown = done(cluster.node(1), &["history", "oldest", "--lost"]);
+    assert!(shown.starts_with("gap: holds may be missing up to"), "{shown}");
+}
+
+#[test]
 fn h1_files_that_hang_or_cannot_be_written_cost_no_lock() {
     needs!("mkfifo");
     let mut cluster = builder().nodes(1).start();
@@ -129,7 +196,20 @@ fn the_tool_the_route_and_the_metrics_tell_how_each_hold_ended() {
     assert!(done(node, &["history", "j*", "--last", "1"]).contains("gap: "));
     assert!(refused(node, &["exec", "LOCK.HISTORY", "job", "COUNT", "0"]).contains("from 1 on"));
 
+    let range = ["history", "job", "--since", "2020-01-01 00:00:00+01:00", "--until"];
+    assert_eq!(done(node, &[&range[..], &["1h"]].concat()), "no such hold is on record\n");
+    assert!(done(node, &[&range[..], &["2999-01-01T00:00:00Z"]].concat()).contains("stuck"));
+    let said = operate(node, &[&range[..], &["2021-01-01 00:00:00"]].concat());
+    assert!(String::from_utf8_lossy(&said.stderr).contains("needs a zone"), "{said:?}");
+    assert!(refused(node, &[&range[..], &["2019-01-01 00:00:00Z"]].concat()).contains("empty"));
+
     let mut http = node.gateway();
+    let first = http.get("/v1/history?name=job&count=2&until=2999-01-01T00:00:00Z").json();
+    let rest =
+        http.get(&format!("/v1/history?name=job&cursor={}", first["next"].as_str().unwrap()));
+    assert_eq!(rest.json()["holds"][0]["ended"], "released");
+    assert_eq!(http.get("/v1/history?name=job&until=1h").json()["holds"], json!([]));
+    http.get("/v1/history?until=yesterday").assert_status(400);
     let lost = http.get("/v1/history?prefix=j&lost&since=1h").assert_status(200).json();
     let forced = lost["holds"].as_array().unwrap().iter().find(|it| it["owner"] == "stuck");
     assert_eq!(forced.map(|it| &it["by"]), Some(&json!("default")), "{lost}");
@@ -168,6 +248,21 @@ fn a_user_sees_the_history_of_the_locks_that_it_may_inspect() {
     );
     let fate = client.fate(&["LOCK.HISTORY", "hidden:job"]);
     assert!(matches!(&fate, Fate::NotExecuted(text) if text.starts_with("NOPERM")), "{fate:?}");
+}
+
+#[test]
+fn every_user_can_ask_what_it_may_run_and_nothing_is_run_or_logged() {
+    let cluster = builder().nodes(1).start();
+    command(cluster.node(1), "ACL SETUSER app on >secret ~app:* +set");
+    let mut client = cluster.node(1).connect();
+    client.ok(&["AUTH", "app", "secret"]);
+    let mut allowed = |line: &str| {
+        client.text(&Vec::from_iter(["WARLOCK", "ALLOWED"].into_iter().chain(line.split(' '))))
+    };
+    let lines = ["SET app:a 1", "SET other 1", "GET app:a", "WARLOCK SNAPSHOT"];
+    assert_eq!(lines.map(&mut allowed), ["1", "0", "0", "0"]);
+    assert_eq!(command(cluster.node(1), "EXISTS app:a"), "0");
+    assert!(!command(cluster.node(1), "ACL LOG").contains("app"));
 }
 
 #[test]

@@ -38,7 +38,8 @@ pub(super) const BACKUP: &str = "\
 Examples:
   warlock-admin backup /backups --keep 14       a dated file; older ones are deleted
   warlock-admin --json backup all.backup --overwrite | jq .applied
-  warlock-admin backup - | gzip >all.gz         use set -o pipefail in a script
+  (umask 077; warlock-admin backup - | gzip >all.gz)
+                                                use set -o pipefail in a script
   warlock-admin verify all.backup               check the file and show its contents
   sudo warlock-admin init --restore all.backup  start a new cluster from it";
 
@@ -47,7 +48,8 @@ Examples:
   warlock-admin export dump.rdb
   warlock-admin export redis://old:6379         copy into a running server
   warlock-admin export dump.rdb --for valkey-9  keep the deadlines of hash fields
-  warlock-admin export - | gzip >dump.rdb.gz    use set -o pipefail in a script
+  (umask 077; warlock-admin export - | gzip >dump.rdb.gz)
+                                                use set -o pipefail in a script
   warlock-admin export dump.rdb --from all.backup
   warlock-admin --json export dump.rdb | jq .left_out";
 

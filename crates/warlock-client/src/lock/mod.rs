@@ -70,7 +70,8 @@ impl Lock {
         Self { mode: Mode::Shared, ..self }
     }
 
-    /// Allows up to `count` holders, as a semaphore. All must pass the same count, at least 1.
+    /// Allows up to `count` holders, as a semaphore. If holders pass different counts, the
+    /// smallest one applies. The count is at least 1.
     pub fn permits(self, count: u32) -> Self {
         Self { mode: Mode::Permits(count), ..self }
     }

@@ -34,7 +34,7 @@ export const duration = (millis) => spelled(millis).replaceAll(' ', '\u00a0');
 /** @param {number} millis */
 function spelled(millis) {
   const seconds = Math.floor(millis / 1000);
-  if (seconds < 10) return `${(millis / 1000).toFixed(1)} s`;
+  if (seconds < 10) return `${(Math.floor(millis / 100) / 10).toFixed(1)} s`;
   if (seconds < 60) return `${seconds} s`;
   const [minutes, hours] = [Math.floor(seconds / 60), Math.floor(seconds / 3600)];
   if (minutes < 60) return `${minutes} min ${seconds % 60} s`;

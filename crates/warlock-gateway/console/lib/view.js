@@ -4,6 +4,7 @@ import { Problem } from './api.js';
 import { fromUrl, plain, toUrl } from './bytes.js';
 import { h, update } from './dom.js';
 import { notice } from './parts.js';
+import { rights } from './rights.js';
 
 /**
  * @typedef {import('./bytes.js').Text} Text
@@ -34,7 +35,10 @@ export function address(page, subject, query = {}) {
 /** @param {string} hash */
 export function parseAddress(hash) {
   const [, page, subject, rest] = /^#?\/?([^/?]*)\/?([^?]*)\??(.*)$/s.exec(hash) ?? [];
-  const pairs = rest.split('&').map((pair) => pair.split(/=(.*)/s));
+  const pairs = rest
+    .split('&')
+    .filter(Boolean)
+    .map((pair) => pair.split(/=(.*)/s));
   return {
     page,
     // A percent sign alone stands for the empty name.
@@ -80,15 +84,17 @@ export function pause(millis, signal) {
 export function live({ signal, noteFresh }, { load, render, every = 1000 }) {
   const [trouble, content] = [h('div.trouble', { role: 'status' }), h('div.stack')];
   update(content, h('div.loading', { role: 'status' }, 'Loading\u2026'));
+  let [hasData, draw] = [false, () => {}];
+  rights.addEventListener('change', () => hasData && draw(), { signal });
   const run = async () => {
-    let hasData = false;
     while (!signal.aborted) {
       const began = performance.now();
       let wait = every;
       try {
         const data = await load();
         if (signal.aborted) return;
-        update(content, render(data));
+        draw = () => update(content, render(data));
+        draw();
         update(trouble, null);
         content.classList.remove('stale');
         noteFresh(began);

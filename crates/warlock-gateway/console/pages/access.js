@@ -5,6 +5,7 @@ import { name, plain, shown } from '../lib/bytes.js';
 import { Invalid, Outdated, act } from '../lib/dialog.js';
 import { h, update } from '../lib/dom.js';
 import { ago, count, counted, dateTime, duration } from '../lib/format.js';
+import { cursorPager, offsetPage, queried } from '../lib/paging.js';
 import {
   badge,
   button,
@@ -17,22 +18,28 @@ import {
   table,
   twoLines,
 } from '../lib/parts.js';
+import { may } from '../lib/rights.js';
 import { live, sentence } from '../lib/view.js';
 
 /** @typedef {import('../lib/bytes.js').Text} Text */
 
-const USERS_MAX = 200;
+const [USERS, DENIALS, ACTS] = [100, 20, 50];
 const DAY_SECONDS = 86_400;
 
 /** @param {import('../lib/view.js').Page} page */
 export function accessPage(page) {
-  const every = 3000;
+  const [every, denied, before] = [3000, offsetPage('denials', DENIALS), queried('before')];
+  const loadAudit = () => warlock('AUDIT', ACTS + 1, ...(before ? ['BEFORE', before] : []));
   return [
     heading('Access', 'Who may use the cluster, and what was done to it.'),
     live(page, { every, load: () => warlock('SECURE', 'STATUS'), render: security }),
     live(page, { every, load: loadUsers, render: users }),
-    live(page, { every, load: () => command('ACL', 'LOG', 20), render: denials }),
-    live(page, { every, load: () => warlock('AUDIT', 50), render: audit }),
+    live(page, {
+      every,
+      load: () => command('ACL', 'LOG', denied.needed),
+      render: (entries) => denials(entries, denied),
+    }),
+    live(page, { every, load: loadAudit, render: audit }),
   ];
 }
 
@@ -124,13 +131,14 @@ const allOf = (rules) => h('bdi.name', null, shown(rules));
 
 /** @param {User[]} all */
 function users(all) {
+  const [part, mayEdit] = [offsetPage('users', USERS), may('ACL', 'SETUSER', 'name')];
   return card(
     'Users',
-    button('Add a user', () => edit(undefined)),
+    mayEdit && button('Add a user', () => edit(undefined)),
     table(
       ['User', 'State', 'Login', 'Rules', 'Actions'],
-      all
-        .slice(0, USERS_MAX)
+      part
+        .rows(all)
         .map((it) => ({
           key: it.user,
           cells: [
@@ -139,14 +147,14 @@ function users(all) {
             it.login,
             allOf(it.rules),
             [
-              button('Dry run', () => dryRun(it), { label: `Dry run: ${plain(it.user)}` }),
-              button('Edit', () => edit(it), { label: `Edit: ${plain(it.user)}` }),
+              may('ACL', 'DRYRUN', 'name', 'PING') &&
+                button('Dry run', () => dryRun(it), { label: `Dry run: ${plain(it.user)}` }),
+              mayEdit && button('Edit', () => edit(it), { label: `Edit: ${plain(it.user)}` }),
             ],
           ],
         })),
     ),
-    all.length > USERS_MAX &&
-      h('footer', null, muted(`The first ${USERS_MAX} of ${count(all.length)}.`)),
+    part.pager(all.length),
   );
 }
 
@@ -157,12 +165,12 @@ const wordsOf = (line) =>
 const PREFIX_FIELD = {
   name: 'prefix',
   label: 'Key prefix',
-  hint: 'Such as app: for an application. It gives the rights of warlock-admin user add, and Live.',
+  hint: 'Such as app: for an application. It gives the rights of warlock-admin user add.',
   isOptional: true,
 };
 
 /**
- * The rules of `warlock-admin user add --prefix`, and the right to Live. A test compares them.
+ * The rules of `warlock-admin user add --prefix`. A test compares them.
  * @param {string} prefix
  */
 function applicationRules(prefix) {
@@ -260,31 +268,35 @@ function dryRun({ user }) {
   );
 }
 
-/** @param {any[]} entries */
-function denials(entries) {
-  const rows = entries.map((it) => ({
-    key: it['entry-id'],
-    cells: [
-      name(it.username),
-      badge('denied', it.reason === 'auth' ? 'login' : plain(it.reason)),
-      name(it.object),
-      name(/\baddr=(\S*)/.exec(it['client-info'])?.[1] ?? ''),
-      count(it.count),
-      ago(1000 * Number(it['age-seconds'])),
-    ],
-  }));
+/** @param {any[]} entries @param {ReturnType<typeof offsetPage>} part */
+function denials(entries, part) {
+  const rows = part
+    .rows(entries)
+    .map((it) => ({
+      key: it['entry-id'],
+      cells: [
+        name(it.username),
+        badge('denied', it.reason === 'auth' ? 'login' : plain(it.reason)),
+        name(it.object),
+        name(/\baddr=(\S*)/.exec(it['client-info'])?.[1] ?? ''),
+        count(it.count),
+        ago(1000 * Number(it['age-seconds'])),
+      ],
+    }));
   return card(
     'Denials',
-    muted('the newest 20 of this node'),
-    rows.length > 0
+    muted('of this node, the newest first'),
+    entries.length > 0
       ? table(['User', 'Denied', 'Object', 'Client', '>Times', '>Last'], rows)
       : empty('Nothing was denied', 'Failed logins and refused commands appear here.'),
+    part.pager(entries.length),
   );
 }
 
 /** @param {any[]} records */
 function audit(records) {
   const rows = records
+    .slice(-ACTS)
     .reverse()
     .map((it) => ({
       key: it.number,
@@ -296,12 +308,17 @@ function audit(records) {
     }));
   return card(
     'Audit trail',
-    muted('the newest 50'),
+    muted('the newest first'),
     rows.length > 0
       ? table(['Act', 'By', '>When'], rows)
       : empty(
           'Nothing on record',
           'Changes of users, settings and members, and forced locks, appear here.',
         ),
+    cursorPager(
+      'before',
+      records.length > ACTS ? `${records[1].number}` : null,
+      'There are older acts.',
+    ),
   );
 }

@@ -5,22 +5,25 @@ import { name } from '../lib/bytes.js';
 import { Outdated, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { counted, duration } from '../lib/format.js';
+import { offsetPage, withQuery } from '../lib/paging.js';
 import {
   badge,
   button,
   card,
   empty,
   facts,
+  link,
   muted,
   notice,
   search,
   table,
   twoLines,
 } from '../lib/parts.js';
+import { may } from '../lib/rights.js';
 import { address, live, word } from '../lib/view.js';
 import { cluster } from '../shell.js';
 
-/** CLIENT LIST has no pages, so a node with more clients is asked only with a filter. */
+/** CLIENT LIST has no pages, so a node with more clients is asked only on request. */
 const ROWS_MAX = 200;
 
 /** @param {string} filter An IP address, or the name of a client. */
@@ -29,10 +32,11 @@ const conditionOf = (filter) => [/^[\d.]+$|:.*:/.test(filter) ? 'IP' : 'NAME', f
 /** @param {import('../lib/view.js').Page} page */
 export function clients(page) {
   const filter = word(page.query.client).trim();
+  const [wantsAll, part] = [page.query.all !== undefined, offsetPage('clients', ROWS_MAX)];
   const load = async () => {
     await cluster.known;
     const open = cluster.overview?.reports[cluster.overview.node].connections ?? 0;
-    if (open > ROWS_MAX && !filter) return { open, all: null };
+    if (open > ROWS_MAX && !filter && !wantsAll) return { open, all: null };
     const text = await command(
       'CLIENT',
       'LIST',
@@ -41,17 +45,21 @@ export function clients(page) {
       'NODE',
     );
     const lines = (typeof text === 'string' ? text : atob(text.base64)).split('\n').filter(Boolean);
-    return { open: lines.length, all: lines.slice(0, ROWS_MAX).map(parse) };
+    return { open: lines.length, all: part.rows(lines).map(parse) };
   };
   const render = (/** @type {Awaited<ReturnType<typeof load>>} */ { open, all }) =>
     card(
       'Clients',
       muted(counted(open, 'connection')),
       all === null
-        ? empty('Too many to list', 'Enter the name or the IP address of a client.')
-        : all.length === 0
+        ? empty('There are many clients', [
+            'Enter the name or the IP address of a client, or ',
+            link(withQuery({ all: '1' }), 'list them all'),
+            ' once.',
+          ])
+        : open === 0
           ? empty('No client matches', 'The name or address must be exact.')
-          : list(all),
+          : [list(all), part.pager(open)],
     );
   return h(
     'div.stack',
@@ -60,10 +68,10 @@ export function clients(page) {
       'div.tools',
       null,
       search('Client name or IP address', filter, (client) =>
-        address('speed', undefined, { ...page.query, client }),
+        address('speed', undefined, { ...page.query, client, clients: '' }),
       ),
     ),
-    live(page, { load, render, every: 3000 }),
+    live(page, { load, render, every: wantsAll ? Infinity : 3000 }),
   );
 }
 
@@ -82,7 +90,8 @@ function list(all) {
         [name(client.cmd), ' ', client.flags.includes('b') && badge('plain', 'blocked')],
         seconds(client.age),
         seconds(client.idle),
-        button('Kill', () => kill(client), { label: `Kill client ${client.id}` }),
+        may('CLIENT', 'KILL', 'ID', 1) &&
+          button('Kill', () => kill(client), { label: `Kill client ${client.id}` }),
       ],
     })),
   );

@@ -17,6 +17,7 @@ import {
   tiles,
   twoLines,
 } from '../lib/parts.js';
+import { may } from '../lib/rights.js';
 import { live, sentence } from '../lib/view.js';
 import { cluster, isMember, verdict } from '../shell.js';
 import { promote, remove, snapshot, transfer } from './changes.js';
@@ -58,11 +59,7 @@ export function clusterPage(page) {
     return cluster.overview;
   };
   return [
-    heading(
-      'Cluster',
-      'The nodes, their links, and the failures that the cluster survives.',
-      button('Take a snapshot', snapshot),
-    ),
+    heading('Cluster', 'The nodes, their links, and the failures that the cluster survives.'),
     live(
       { ...page, noteFresh: () => page.noteFresh(cluster.readAt) },
       { load, render: (overview) => render(overview, waits), every: 250 },
@@ -72,11 +69,11 @@ export function clusterPage(page) {
 
 /** The locks for which a request has waited longest, if that is long. */
 async function longWaits() {
-  const [, locks] = await commandWith(
+  const { reply } = await commandWith(
     ['LOCK.SCAN', 0, 'WITHINFO', 'COUNT', WAITS_SHOWN, 'WAITING'],
     ['WITHCHAIN'],
   );
-  return locks.filter((/** @type {any} */ it) => it.waiters[0]?.age > LONG_WAIT_MS);
+  return reply[1].filter((/** @type {any} */ it) => it.waiters[0]?.age > LONG_WAIT_MS);
 }
 
 /** @param {any} overview @param {import('./locks.js').Lock[]} waits */
@@ -95,7 +92,14 @@ function render(overview, waits) {
       card('Links', muted('round trips'), topology(overview)),
       card('Recent events', muted(`seen by n${overview.node}`), events(overview.events)),
     ),
-    card('Nodes', muted(`view v${overview.status.view}`), nodes(overview)),
+    card(
+      'Nodes',
+      [
+        muted(`view v${overview.status.view}`),
+        may('WARLOCK', 'SNAPSHOT') && button('Take a snapshot', snapshot),
+      ],
+      nodes(overview),
+    ),
   ];
 }
 
@@ -229,11 +233,13 @@ function nodes(overview) {
 /** @param {any} node @param {any} overview */
 function actions(node, { status }) {
   if (status.master === null) return null;
-  const offer = (/** @type {string} */ text, /** @type {typeof transfer} */ action) =>
+  /** @param {string} text @param {string} subcommand @param {typeof transfer} action */
+  const offer = (text, subcommand, action) =>
+    may('WARLOCK', subcommand, 1) &&
     button(text, () => action(node, status), { label: `${text}: n${node.id}` });
   return [
-    node.role === 'follower' && node.state === 'up' && offer('Make master', transfer),
-    node.role === 'observer' && offer('Promote', promote),
-    status.nodes.length > 1 && offer('Remove', remove),
+    node.role === 'follower' && node.state === 'up' && offer('Make master', 'TRANSFER', transfer),
+    node.role === 'observer' && offer('Promote', 'PROMOTE', promote),
+    status.nodes.length > 1 && offer('Remove', 'REMOVE', remove),
   ];
 }

@@ -1,8 +1,8 @@
 // The actions on a key. Each changes only what its dialog names.
 
-import { command, connection } from '../lib/api.js';
+import { command, connection, readUnlessDenied } from '../lib/api.js';
 import { isEditable, name, plain, shown } from '../lib/bytes.js';
-import { Invalid, act } from '../lib/dialog.js';
+import { Invalid, Outdated, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { count, duration, parseDuration } from '../lib/format.js';
 import { facts, notice } from '../lib/parts.js';
@@ -151,7 +151,8 @@ export function removeElement(seen, row) {
 
 /**
  * A list has no command that removes by index. An element that has an equal one before it is first
- * made unique, which needs room.
+ * made unique. A full quota would refuse that as a script's first write, so a removal that finds
+ * nothing precedes it.
  * @param {Text} key
  * @param {Row} row
  * @returns {Promise<Command[]>}
@@ -160,6 +161,7 @@ async function removalFromList(key, { id, value = '' }) {
   if (`${await command('LPOS', key, value)}` === id) return [['LREM', 1, value]];
   const mark = crypto.getRandomValues(new Uint32Array(4)).join('-');
   return [
+    ['LREM', 1, mark],
     ['LSET', id, mark],
     ['LREM', 1, mark],
   ];
@@ -193,15 +195,21 @@ export function expire(seen) {
   });
 }
 
+/**
+ * The names of the consumer groups that a key has now, or undefined if the user may not read them.
+ * @param {Seen} seen
+ * @returns {Promise<Text[] | undefined>}
+ */
+async function groupsOf({ key, type }) {
+  const groups = type === 'stream' ? await readUnlessDenied(['XINFO', 'GROUPS', key]) : [];
+  return groups?.map((/** @type {any} */ it) => it.name);
+}
+
 /** @param {Seen} seen */
 export function deleteKey(seen) {
   const [{ key, type, length, page }, write] = [seen, ifKeyUnchanged(seen, false)];
   const kind = TYPES.get(type);
   const whole = page?.offset === 0 && page.next === null ? page.text : undefined;
-  const run = async () => {
-    await write(['DEL']);
-    return `${plain(key)} is deleted.`;
-  };
   const content =
     whole === undefined
       ? kind && `${count(length)} ${unitOf(kind, length).split(',')[0]}`
@@ -209,17 +217,29 @@ export function deleteKey(seen) {
   act({
     title: ['Delete ', name(key)],
     verb: 'Delete',
-    plan: () => ({
-      effect: [
-        facts([
-          ['Database', name(connection.database || '0')],
-          ['Type', name(type)],
-          content !== undefined && ['Content', content],
-        ]),
-        largeNotice(seen),
-        notice('warn', 'This cannot be undone', 'If the key is a lock, its holder is not told.'),
-      ],
-      run,
-    }),
+    async plan() {
+      const groups = await groupsOf(seen);
+      const names = groups?.map((it) => h('div', null, name(it))) ?? 'not known';
+      return {
+        effect: [
+          facts([
+            ['Database', name(connection.database || '0')],
+            ['Type', name(type)],
+            content !== undefined && ['Content', content],
+            groups?.length !== 0 && ['Consumer groups', names],
+          ]),
+          largeNotice(seen),
+          notice('warn', 'This cannot be undone', 'If the key is a lock, its holder is not told.'),
+        ],
+        async run() {
+          // The script cannot compare the groups of a large stream, or on the backend `redis`.
+          if (steady(await groupsOf(seen)) !== steady(groups)) {
+            throw new Outdated('Its consumer groups have changed, so it was left as it is.');
+          }
+          await write(['DEL']);
+          return `${plain(key)} is deleted.`;
+        },
+      };
+    },
   });
 }

@@ -1,18 +1,18 @@
 // The history of locks: a timeline and a table for one lock, and the recent losses of all.
 
 import { command } from '../lib/api.js';
-import { name, plain } from '../lib/bytes.js';
+import { name, plain, toUrl } from '../lib/bytes.js';
 import { h, svg } from '../lib/dom.js';
 import { clock, dateTime, duration } from '../lib/format.js';
-import { badge, card, empty, link, muted, pager, table, twoLines } from '../lib/parts.js';
+import { cursorPager, queried, withQuery } from '../lib/paging.js';
+import { badge, card, empty, link, muted, notice, table, twoLines } from '../lib/parts.js';
 import { address, live } from '../lib/view.js';
 
 /**
- * @typedef {{name: string, owner: string, user: string, token: number, granted: string | null,
- *   waited_ms: number | null, held_ms: number | null, ended: string | null,
+ * @typedef {{name: string, name_base64?: string, owner: string, user: string, token: number,
+ *   granted: string | null, waited_ms: number | null, held_ms: number | null, ended: string | null,
  *   ended_at: string | null, renewed?: string, by?: string, reason?: string}} Hold
  * @typedef {{from: string | null, to: string, reason: string, missing: string[]}} Gap
- * @typedef {{holds: Hold[], gaps: Gap[]}} History
  */
 
 const HOLDS = 50;
@@ -26,49 +26,80 @@ const TONES = { released: 'good', 'session-closed': 'warn', forced: 'warn' };
 
 /** @type {Record<string, string>} */
 const REASONS = {
-  away: 'This node has no record of that time. warlock-admin history asks all nodes.',
-  dropped: 'This node has dropped them.',
-  count: 'warlock-admin history lists more.',
+  away: 'This node has no record of that time.',
+  dropped: 'Newer holds of any lock have replaced them, or a file is damaged.',
 };
 
 /**
+ * A card with one page of the history, which the user selects by time and by cursor.
  * @param {import('../lib/view.js').Page} page
  * @param {import('../lib/api.js').Command} words
- * @param {(history: History) => import('../lib/dom.js').Child} render
+ * @param {{title: string, subject: string, none: string,
+ *   list: (holds: Hold[], gaps: Gap[]) => import('../lib/dom.js').Child}} parts
  */
-const follow = (page, words, render) =>
-  live(
-    { ...page, noteFresh() {} },
-    { every: 2000, load: async () => JSON.parse(await command('LOCK.HISTORY', ...words)), render },
-  );
+function historyCard(page, words, { title, subject, none, list }) {
+  const [until, cursor] = [new Date(queried('until')), queried('older')];
+  const hasTime = !isNaN(until.getTime());
+  // The field shows whole seconds, so all of that second belongs to the range.
+  const time = hasTime ? ['UNTIL', new Date(until.getTime() + 999).toISOString()] : [];
+  const options = [...time, ...(cursor ? ['CURSOR', cursor] : [])];
+  /** @param {{holds: Hold[], gaps: Gap[], next?: string | null}} history */
+  const render = ({ holds, gaps: all, next = null }) => {
+    const gaps = all.filter((it) => it.reason !== 'count');
+    const isCertain = gaps.length === 0 && next === null;
+    return card(
+      title,
+      timeForm(hasTime ? until : null),
+      h('p.remark', null, muted(`${subject}, as this node has recorded them; ${ZONE}.`)),
+      gaps.length > 0 && gapNotice(gaps),
+      holds.length > 0
+        ? list(holds, gaps)
+        : empty(isCertain ? none : 'Not known', isCertain ? null : 'This page shows no hold.'),
+      cursorPager('older', next, 'There may be older holds.'),
+    );
+  };
+  const load = async () => JSON.parse(await command('LOCK.HISTORY', ...words, ...options));
+  return live({ ...page, noteFresh() {} }, { every: 2000, load, render });
+}
 
 /** @param {import('../lib/view.js').Page} page @param {import('../lib/bytes.js').Text} lock */
 export const historyOf = (page, lock) =>
-  follow(page, [lock, 'COUNT', HOLDS], ({ holds, gaps }) =>
-    card(
-      'History',
-      muted(`as this node has recorded it; ${ZONE}`),
-      holds.length > 0
-        ? [timeline(holds, gaps), holdTable(holds, false)]
-        : empty('No hold is on record', 'Locks made with SET NX are keys, and have no history.'),
-      gaps.map(note),
-    ),
-  );
+  historyCard(page, [lock, 'COUNT', HOLDS], {
+    title: 'History',
+    subject: 'The holds of this name',
+    none: 'No hold is on record',
+    list: (holds, gaps) => [timeline(holds, gaps), holdTable(holds, false)],
+  });
 
-/** @param {import('../lib/view.js').Page} page @param {string} prefix */
-export const losses = (page, prefix) =>
-  follow(
-    page,
-    [prefix, 'PREFIX', 'LOST', 'COUNT', LOSSES],
-    ({ holds, gaps }) =>
-      holds.length + gaps.length > 0 &&
-      card(
-        'Lost locks',
-        muted(`ended without a release; ${ZONE}`),
-        holds.length > 0 && holdTable(holds, true),
-        gaps.map(note),
-      ),
+/** @param {import('../lib/view.js').Page} page @param {string} pattern */
+export const losses = (page, pattern) =>
+  historyCard(page, [pattern, 'PATTERN', 'LOST', 'COUNT', LOSSES], {
+    title: 'Lost locks',
+    subject: 'Holds that ended without a release',
+    none: 'No loss is on record',
+    list: (holds) => holdTable(holds, true),
+  });
+
+/** Selects the holds that were granted up to a local time. @param {Date | null} until */
+function timeForm(until) {
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    const { value } = /** @type {HTMLFormElement} */ (event.target).until;
+    location.hash = withQuery({ until: value && new Date(value).toISOString(), older: '' });
+  };
+  const value = until && dateTime(until).replace(' ', 'T');
+  const input = h('input', { type: 'datetime-local', name: 'until', step: 1, value });
+  return h(
+    'form.until',
+    { onsubmit },
+    h('label', null, 'Granted up to ', input),
+    h('button', null, 'Show'),
+    until && h('a.button', { href: withQuery({ until: '', older: '' }) }, 'Newest'),
   );
+}
+
+/** @param {Hold} hold */
+const lockOf = ({ name, name_base64: base64 }) => (base64 ? { base64 } : name);
 
 /** @param {Hold} hold */
 const toneOf = ({ ended }) => (ended === null ? 'info' : (TONES[ended] ?? 'bad'));
@@ -126,9 +157,9 @@ function timeline(holds, gaps) {
 function holdTable(holds, hasNames) {
   const titles = ['Lock', 'Granted', '>Held', '>Waited', 'Owner', 'Token', 'Ended'];
   const rows = holds.map((hold) => ({
-    key: `${hold.token} ${hold.name}`,
+    key: `${hold.token} ${toUrl(lockOf(hold))}`,
     cells: [
-      link(address('locks', hold.name), name(hold.name)),
+      link(address('locks', lockOf(hold)), name(lockOf(hold))),
       hold.granted ? shown(hold.granted) : muted('unknown'),
       span(hold.held_ms),
       span(hold.waited_ms),
@@ -144,10 +175,15 @@ function holdTable(holds, hasNames) {
   return table(titles.slice(hasNames ? 0 : 1), rows);
 }
 
-/** @param {Gap} gap */
-function note({ from, to, reason, missing }) {
-  const areShort = missing.every((kind) => kind.startsWith('short'));
-  const what = areShort ? 'Holds of up to a second' : 'Holds';
-  const when = from ? `from ${shown(from)} to ${shown(to)}` : `up to ${shown(to)}`;
-  return pager(`${what} may be missing ${when}. ${REASONS[reason] ?? ''}`, []);
+/** One notice for all gaps. Each gap concerns other holds or another time. @param {Gap[]} gaps */
+function gapNotice(gaps) {
+  const line = (/** @type {Gap} */ { from, to, reason, missing }) => {
+    const has = (/** @type {string} */ part) => missing.every((kind) => kind.includes(part));
+    const holds = has('released') ? 'Released holds' : has('lost') ? 'Lost holds' : 'Holds';
+    const length = has('short') ? ' of up to a second' : has('long') ? ' of over a second' : '';
+    const when = from ? `from ${shown(from)} to ${shown(to)}` : `up to ${shown(to)}`;
+    return h('span.line', null, `${holds}${length} may be missing ${when}. ${REASONS[reason]}`);
+  };
+  const others = [h('code', null, 'warlock-admin history'), ' asks all nodes.'];
+  return notice('warn', 'This record has gaps', [gaps.map(line), others]);
 }

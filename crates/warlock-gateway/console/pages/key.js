@@ -17,6 +17,7 @@ import {
   table,
   tiles,
 } from '../lib/parts.js';
+import { may } from '../lib/rights.js';
 import { live, word } from '../lib/view.js';
 import { deleteKey, editElement, editString, expire, removeElement } from './edits.js';
 import { crumbs, describe, keysAddress, ttlOf } from './keys.js';
@@ -34,6 +35,13 @@ const ELEMENT_BYTES_MAX = 1024 * 1024;
 
 /** Characters of an element that a row shows. */
 const CELL_LENGTH = 2000;
+
+/**
+ * Whether the user may run a write on the key. Every action runs inside a script.
+ * @param {Seen} seen
+ * @param {import('../lib/api.js').Command} write The command without its key.
+ */
+const mayWrite = ({ key }, [verb, ...rest]) => may('EVAL', '', 1, key) && may(verb, key, ...rest);
 
 /** @param {import('../lib/view.js').Page} page */
 export function keyPage(page) {
@@ -90,10 +98,10 @@ function render(seen, as, from, at) {
         it === format,
       ]),
     ),
-    isWhole && button('Edit', () => editString(seen)),
+    isWhole && mayWrite(seen, ['SET', '']) && button('Edit', () => editString(seen)),
     isWhole && button('Download', () => download(page.text ?? '')),
-    button('Expire', () => expire(seen)),
-    button('Delete', () => deleteKey(seen), { kind: 'danger' }),
+    mayWrite(seen, ['PEXPIRE', 1]) && button('Expire', () => expire(seen)),
+    mayWrite(seen, ['DEL']) && button('Delete', () => deleteKey(seen), { kind: 'danger' }),
   ];
   return [
     tiles([
@@ -136,6 +144,8 @@ function body(seen, format, at) {
     const options = { offset: page.offset, most: Infinity };
     return h('pre.value', { tabindex: 0 }, formatted(page.text, format, options));
   }
+  const mayEdit = kind.replace && mayWrite(seen, kind.replace({ id: '0' }, '0'));
+  const mayRemove = mayWrite(seen, kind.remove?.('0') ?? ['LREM', 1, '']);
   const hasTtls = page.rows?.some(({ ttl = -1 }) => ttl >= 0);
   return table(
     [...kind.titles, ...(hasTtls ? ['>TTL'] : []), 'Actions'],
@@ -150,9 +160,9 @@ function body(seen, format, at) {
           ) ?? cell(row.value ?? row.id, seen.type === 'zset' ? 'text' : format),
           ...(hasTtls ? [ttlOf(row.ttl)] : []),
           [
-            kind.replace &&
-              button('Edit', () => editElement(seen, row), { label: `Edit ${label}` }),
-            button('Remove', () => removeElement(seen, row), { label: `Remove ${label}` }),
+            mayEdit && button('Edit', () => editElement(seen, row), { label: `Edit ${label}` }),
+            mayRemove &&
+              button('Remove', () => removeElement(seen, row), { label: `Remove ${label}` }),
           ],
         ],
       };

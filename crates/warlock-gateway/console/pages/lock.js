@@ -1,27 +1,26 @@
 // One lock: its holders, its queue, why it is not free, the way to free it, and its history.
 
-import { command, readUnlessDenied } from '../lib/api.js';
+import { readUnlessDenied } from '../lib/api.js';
 import { name, plain } from '../lib/bytes.js';
-import { Invalid, Outdated, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { count, counted, duration } from '../lib/format.js';
+import { offsetPage } from '../lib/paging.js';
 import {
   badge,
   button,
   card,
   empty,
-  facts,
   heading,
   icon,
   link,
   muted,
   notice,
-  pager,
   table,
 } from '../lib/parts.js';
 import { address, live, word } from '../lib/view.js';
+import { force, mayForce } from './force.js';
 import { historyOf } from './history.js';
-import { LONG_WAIT_MS, ageOf, commandWith, lockAddress, lockLink, userOf } from './locks.js';
+import { LONG_WAIT_MS, ageOf, commandWith, etcdObstacle, lockLink, userOf } from './locks.js';
 
 /**
  * @typedef {import('./locks.js').Lock} Lock
@@ -34,6 +33,8 @@ const ROWS = 50;
 /** LOCK.INFO lists all requests, so a lock with more is not asked for its mark. */
 const MARK_REQUESTS_MAX = 200;
 
+const UNREADABLE = 'You may not read the etcd keys below this name, or there are too many of them.';
+
 /** @param {Lock} lock */
 const isFree = (lock) => lock['holder-count'] + lock['waiter-count'] === 0;
 
@@ -43,22 +44,29 @@ const isFree = (lock) => lock['holder-count'] + lock['waiter-count'] === 0;
  */
 export function lockPage(page) {
   const lockName = page.subject ?? '';
-  const offset = Math.max(0, parseInt(word(page.query.from), 10) || 0);
+  const part = offsetPage('from', ROWS);
   const load = async () => {
-    const limit = ['LIMIT', offset, ROWS];
+    const limit = ['LIMIT', part.offset, ROWS];
+    const { reply, hasOptions } = await commandWith(
+      ['LOCK.QUEUE', lockName, ...limit],
+      ['WITHCHAIN'],
+    );
+    const obstacle = await etcdObstacle(hasOptions);
     /** @type {[Lock, Lock | undefined]} */
-    const [native, etcd] = await Promise.all([
-      commandWith(['LOCK.QUEUE', lockName, ...limit], ['WITHCHAIN']),
-      readUnlessDenied(['LOCK.QUEUE', lockName, 'ETCD', ...limit, 'WITHCHAIN']),
-    ]);
+    const [native, etcd] = [
+      reply,
+      obstacle
+        ? undefined
+        : await readUnlessDenied(['LOCK.QUEUE', lockName, 'ETCD', ...limit, 'WITHCHAIN']),
+    ];
+    const unknown = etcd ? null : (obstacle ?? UNREADABLE);
     const wantsEtcd = word(page.query.kind) === 'etcd';
-    if (etcd && (wantsEtcd || (isFree(native) && !isFree(etcd)))) {
-      return { lock: etcd, namesake: native, mark: undefined };
+    if (wantsEtcd || (etcd && isFree(native) && !isFree(etcd))) {
+      return { lock: etcd, namesake: native, unknown, mark: undefined };
     }
-    if (wantsEtcd) return { lock: undefined, namesake: native, mark: undefined };
     const isShort = native['holder-count'] + native['waiter-count'] <= MARK_REQUESTS_MAX;
     const info = isShort ? await readUnlessDenied(['LOCK.INFO', lockName]) : undefined;
-    return { lock: native, namesake: etcd, mark: info?.mark };
+    return { lock: native, namesake: etcd, unknown, mark: info?.mark };
   };
   return [
     heading(
@@ -69,9 +77,9 @@ export function lockPage(page) {
     live(page, {
       load,
       every: 600,
-      render: ({ lock, namesake, mark }) => [
+      render: ({ lock, namesake, unknown, mark }) => [
         h('div.stack.trouble', { 'data-key': 'notes' }, namesakeNotice(namesake), markNotice(mark)),
-        ...render(lock, offset),
+        ...(lock && !isFree(lock) ? render(lock, part) : [noHolder(lock, unknown)]),
       ],
     }),
     historyOf(page, lockName),
@@ -95,18 +103,22 @@ const markNotice = (mark) =>
     ` began the run ${duration(mark.age)} ago. The job can run again in ${duration(mark.ttl)}.`,
   ]);
 
-/** @param {Lock | undefined} lock @param {number} offset */
-function render(lock, offset) {
-  if (!lock || isFree(lock)) {
-    const [title, hint] = lock
-      ? ['This lock is free', 'Nobody holds it, and nobody waits.']
-      : ['You may not see this etcd lock', 'That needs +etcd.lease_ro, and the right to its keys.'];
-    return [h('div.card', { 'data-key': 'free' }, empty(title, hint))];
-  }
+/**
+ * @param {Lock | undefined} lock
+ * @param {string | null} unknown Why the console cannot tell whether an etcd client holds the lock.
+ */
+function noHolder(lock, unknown) {
+  const native = lock ? 'No native client holds it or waits for it. ' : '';
+  const text = unknown
+    ? empty('It is not known whether an etcd client holds this lock', native + unknown)
+    : empty('This lock is free', 'Nobody holds it, and nobody waits.');
+  return h('div.card', { 'data-key': 'free' }, text);
+}
+
+/** @param {Lock} lock @param {ReturnType<typeof offsetPage>} part */
+function render(lock, { offset, pager }) {
   const [holders, waiters] = [lock['holder-count'], lock['waiter-count']];
   const chain = offset === 0 ? (lock.chain ?? []) : [];
-  const at = (/** @type {number} */ from) => lockAddress(lock, from);
-  const hasMore = Math.max(holders, waiters) > offset + ROWS;
   return [
     h('div.trouble', { 'data-key': 'why' }, offset === 0 && diagnosis(lock, chain)),
     chain.length > 1 &&
@@ -127,11 +139,7 @@ function render(lock, offset) {
         'Queue',
         muted(counted(waiters, 'waiter')),
         waiters > 0 ? queueTable(lock, offset) : empty('Nobody waits', 'The queue is empty.'),
-        (hasMore || offset > 0) &&
-          pager(`From place ${count(offset + 1)}`, [
-            ['Previous', offset > 0 && at(Math.max(0, offset - ROWS))],
-            ['Next', hasMore && at(offset + ROWS)],
-          ]),
+        pager(Math.max(holders, waiters)),
       ),
     ),
   ];
@@ -224,8 +232,8 @@ function holderTable(lock) {
         sessionOf(holder),
         ageOf(holder),
         duration(holder.ttl ?? 0),
-        holder.token !== null &&
-          button('Force release', () => force(lock, holder), {
+        mayForce(lock.name, holder) &&
+          button('Force release', () => force(lock.name, holder), {
             kind: 'danger',
             label: `Force release: ${plain(holder.owner)}`,
           }),
@@ -252,52 +260,3 @@ function queueTable(lock, offset) {
     })),
   );
 }
-
-/**
- * Names the token that was on the screen, so a later holder never loses the lock.
- * @param {Lock} lock
- * @param {Request} holder
- */
-export const force = (lock, holder) =>
-  act({
-    title: [holder.lease ? 'Force the etcd lock ' : 'Force ', name(lock.name)],
-    verb: 'Force release',
-    async plan() {
-      const token = holder.token ?? 0;
-      const others = Reflect.get(holder, 'name-count') - 1;
-      const kind = holder.lease ? ['ETCD'] : [];
-      if (!holder.lease) await command('LOCK.CHECK', lock.name, token);
-      /** @type {Lock} */
-      const now = await command('LOCK.QUEUE', lock.name, ...kind, 'LIMIT', 0, 1);
-      if (holder.lease && now.holders[0]?.token !== token) {
-        throw new Outdated('The lock has changed hands.');
-      }
-      const [[next], staying] = [now.waiters, now['holder-count'] - 1];
-      return {
-        effect: [
-          facts([
-            ['Loses it', [name(holder.owner), ` with token ${token}`]],
-            others > 0 && ['Also loses', `${counted(others, 'other lock')} of the same token`],
-            Boolean(holder.lease) && ['Also loses', 'its lease, with all keys of that lease'],
-            staying > 0 && ['Still held by', counted(staying, 'other holder')],
-            ['Next in line', next ? name(next.owner) : 'nobody'],
-          ]),
-          notice(
-            'warn',
-            'The holder is not stopped',
-            'It may go on with its work. Only writes ' +
-              'that check its token are refused from now on, so stop its process first if you can.',
-          ),
-        ],
-        fields: [{ name: 'reason', label: 'Reason', hint: 'Required. Every node logs it.' }],
-        async run({ reason }) {
-          if (!reason.trim()) throw new Invalid('Give a reason.');
-          await command('LOCK.FORCE', lock.name, reason, ...kind, 'TOKEN', token).catch((error) => {
-            if (error.code !== 'FENCED') throw error;
-            throw new Outdated(`Nothing was forced: ${error.message}`);
-          });
-          return `${plain(holder.owner)} no longer holds ${plain(lock.name)}.`;
-        },
-      };
-    },
-  });

@@ -4,6 +4,7 @@ import { Problem, command } from '../lib/api.js';
 import { name, patternOf, toUrl } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { count, counted, duration } from '../lib/format.js';
+import { cursorPager } from '../lib/paging.js';
 import {
   badge,
   card,
@@ -11,13 +12,13 @@ import {
   heading,
   link,
   muted,
-  pageLinks,
-  pager,
+  notice,
   search,
   table,
   tiles,
   twoLines,
 } from '../lib/parts.js';
+import { isAllowed } from '../lib/rights.js';
 import { address, live, word } from '../lib/view.js';
 import { cluster } from '../shell.js';
 import { losses } from './history.js';
@@ -46,13 +47,17 @@ export const LONG_WAIT_MS = 30_000;
 /**
  * Sends a command with more options, or without them while an upgrade has not put them into force.
  * @param {Parameters<typeof command>} words
- * @param {string[]} options
+ * @param {Parameters<typeof command>} options
+ * @returns {Promise<{reply: any, hasOptions: boolean}>}
  */
-export const commandWith = (words, options) =>
-  command(...words, ...options).catch((error) => {
-    if (error instanceof Problem && /syntax error/.test(error.message)) return command(...words);
-    throw error;
-  });
+export async function commandWith(words, options) {
+  try {
+    return { reply: await command(...words, ...options), hasOptions: true };
+  } catch (error) {
+    if (!(error instanceof Problem && /syntax error|wrong number/.test(error.message))) throw error;
+    return { reply: await command(...words), hasOptions: false };
+  }
+}
 
 /**
  * Reads pages of a scan until it has enough rows, or has sent `most` requests.
@@ -62,25 +67,31 @@ export const commandWith = (words, options) =>
  * @param {number} most
  * @param {string[]} extras Options that an older cluster lacks.
  */
-export async function gather(scan, cursor, options, most, extras = []) {
+export async function gather(scan, cursor, options, most, extras) {
   const rows = [];
-  let requests = 0;
+  let [requests, hasExtras] = [0, true];
   do {
     const words = [scan, cursor, 'WITHINFO', 'COUNT', ROWS - rows.length, ...options];
-    const page = await commandWith(words, extras);
-    cursor = page[0];
-    rows.push(...page[1]);
+    const { reply, hasOptions } = await commandWith(words, extras);
+    cursor = reply[0];
+    rows.push(...reply[1]);
     requests += 1;
+    hasExtras &&= hasOptions;
   } while (cursor !== '0' && rows.length < ROWS && requests < most);
-  return { rows, next: cursor === '0' ? null : cursor, requests };
+  return { rows, next: cursor === '0' ? null : cursor, requests, hasExtras };
+}
+
+/** Why the lists lack the locks of etcd clients, if they do. @param {boolean} isUpgraded */
+export async function etcdObstacle(isUpgraded) {
+  if (!isUpgraded) return 'The locks of etcd clients are shown once the upgrade is finished.';
+  const isShown = await isAllowed('ETCD.LEASE_RO', 'TTL', 0);
+  return isShown ? null : 'To see the locks of etcd clients, a user needs +etcd.lease_ro.';
 }
 
 /** @param {import('../lib/view.js').Page} page */
 export function locksPage(page) {
   const [filter, from, waitsFrom] = [page.query.q, page.query.from, page.query.waits].map(word);
   const match = filter ? ['MATCH', patternOf(filter)] : [];
-  const at = (/** @type {Record<string, string>} */ changed) =>
-    address('locks', undefined, { q: filter, from, waits: waitsFrom, ...changed });
   /** @type {Awaited<ReturnType<typeof gather>> | undefined} */
   let all;
   let due = 0;
@@ -92,30 +103,46 @@ export function locksPage(page) {
     }
     return all;
   };
+  const loadWaits = async () => {
+    const options = ['WAITING', ...match];
+    const found = await gather('LOCK.SCAN', waitsFrom || '0', options, 4, [
+      'WITHETCD',
+      'WITHCHAIN',
+    ]);
+    return { ...found, obstacle: await etcdObstacle(found.hasExtras) };
+  };
   return [
     heading(
       'Locks',
-      'Who holds each lock, and who waits for it.',
+      filter && !/[*?]/.test(filter)
+        ? [
+            'Names with this text. The lock ',
+            name(filter),
+            ' has its own ',
+            historyLink(filter),
+            '.',
+          ]
+        : 'Who holds each lock that you may see, and who waits for it.',
       search('Filter by name', filter, (q) => address('locks', undefined, { q })),
     ),
     live(page, {
       every: 600,
-      load: () =>
-        gather('LOCK.SCAN', waitsFrom || '0', ['WAITING', ...match], 4, ['WITHETCD', 'WITHCHAIN']),
-      render: ({ rows, next }) => [
+      load: loadWaits,
+      render: ({ rows, next, obstacle }) => [
         totals(),
+        obstacle && notice('info', 'Only native locks are listed', obstacle),
         card(
           'Longest waits',
           null,
           rows.length > 0
             ? contended(rows)
             : empty(
-                next ? 'None found so far' : 'Nobody waits',
+                next ? 'None found so far' : waitsFrom ? 'No further lock' : 'Nobody waits',
                 filter
                   ? 'No lock with waiters matches the filter.'
                   : 'A lock appears here while requests stand in its queue.',
               ),
-          pages(next, waitsFrom, (waits) => at({ waits })),
+          cursorPager('waits', next),
         ),
       ],
     }),
@@ -127,24 +154,24 @@ export function locksPage(page) {
           card(
             'All locks',
             null,
-            rows.length > 0 ? held(rows) : none(filter, next),
-            pages(next, from, (cursor) => at({ from: cursor })),
+            rows.length > 0 ? held(rows) : none(filter, from, next),
+            cursorPager('from', next),
           ),
       },
     ),
-    losses(page, filter.replace(/\*$/, '')),
+    losses(page, patternOf(filter)),
   ];
 }
 
-/** @param {string} filter @param {string | null} next */
-function none(filter, next) {
+/** @param {string} lock */
+const historyLink = (lock) => link(address('locks', lock), 'history');
+
+/** @param {string} filter @param {string} from @param {string | null} next */
+function none(filter, from, next) {
   if (next) return empty('None found so far', 'The scan has not finished.');
+  if (from) return empty('No further lock', 'The earlier pages have all locks.');
   if (filter) {
-    return empty('No lock matches', [
-      'Type a part of the name, or a pattern such as job:*. A free lock has only its ',
-      link(address('locks', filter), 'history'),
-      '.',
-    ]);
+    return empty('No held lock matches', 'Type a part of the name, or a pattern such as job:*.');
   }
   return empty('No lock is held', [
     'Take one with ',
@@ -154,15 +181,6 @@ function none(filter, next) {
     '.',
   ]);
 }
-
-/**
- * @param {string | null} next
- * @param {string} from
- * @param {(cursor: string) => string} at
- */
-export const pages = (next, from, at) =>
-  Boolean(next || from) &&
-  pager(next ? 'The scan has not finished.' : 'This is the last page.', pageLinks(from, next, at));
 
 function totals() {
   const locks = cluster.overview?.locks;
@@ -177,9 +195,9 @@ function totals() {
   );
 }
 
-/** @param {LockId} lock @param {number} [from] The place at which its queue begins. */
-export const lockAddress = (lock, from = 0) =>
-  address('locks', lock.name, { kind: lock.kind === 'etcd' ? 'etcd' : '', from });
+/** @param {LockId} lock */
+const lockAddress = (lock) =>
+  address('locks', lock.name, { kind: lock.kind === 'etcd' ? 'etcd' : '' });
 
 /** @param {LockId} lock */
 export const lockLink = (lock) =>

@@ -5,6 +5,7 @@ import { name, shown } from '../lib/bytes.js';
 import { chart } from '../lib/chart.js';
 import { h } from '../lib/dom.js';
 import { dateTime, latency, rate } from '../lib/format.js';
+import { offsetPage } from '../lib/paging.js';
 import { card, choices, empty, heading, muted, table, twoLines } from '../lib/parts.js';
 import { address, live, word } from '../lib/view.js';
 import { cluster } from '../shell.js';
@@ -50,7 +51,7 @@ export function speedPage(page) {
         charts(points, step),
       ],
     }),
-    live(page, { load: () => command('SLOWLOG', 'GET', 20), every: 5000, render: slowLog }),
+    slowLog(page),
     clients(page),
   ];
 }
@@ -102,9 +103,16 @@ function charts(points, step) {
   );
 }
 
-/** @param {any[]} entries */
-function slowLog(entries) {
-  const rows = entries.map(([id, seconds, micros, words, peer, client]) => ({
+/** @param {import('../lib/view.js').Page} page */
+function slowLog(page) {
+  const part = offsetPage('slow', 20);
+  const load = () => command('SLOWLOG', 'GET', part.needed);
+  return live(page, { load, every: 5000, render: (entries) => slowCommands(entries, part) });
+}
+
+/** @param {any[]} entries @param {ReturnType<typeof offsetPage>} part */
+function slowCommands(entries, part) {
+  const rows = part.rows(entries).map(([id, seconds, micros, words, peer, client]) => ({
     key: id,
     cells: [
       h(
@@ -119,13 +127,14 @@ function slowLog(entries) {
   }));
   return card(
     'Slow commands',
-    muted('the newest 20'),
-    rows.length > 0
+    muted('the newest first'),
+    entries.length > 0
       ? table(['Command', '>Took', 'Client', 'When'], rows)
       : empty('No slow command', [
           'The threshold is ',
           h('code', null, 'slowlog-log-slower-than'),
           '.',
         ]),
+    part.pager(entries.length),
   );
 }

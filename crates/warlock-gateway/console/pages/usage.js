@@ -3,6 +3,7 @@
 import { warlock } from '../lib/api.js';
 import { name } from '../lib/bytes.js';
 import { count, counted, latency, size } from '../lib/format.js';
+import { offsetPage } from '../lib/paging.js';
 import { badge, card, heading, muted, table } from '../lib/parts.js';
 import { live } from '../lib/view.js';
 import { cluster } from '../shell.js';
@@ -68,16 +69,17 @@ async function load() {
 
 /** @param {Awaited<ReturnType<typeof load>>} usage */
 function render({ nodes, users, limits }) {
-  const shown = users.sort((one, other) => other.log_time_ms - one.log_time_ms).slice(0, ROWS_MAX);
-  const part = shown.length < users.length ? `${ROWS_MAX} of ` : '';
+  const part = offsetPage('from', ROWS_MAX);
+  users.sort((one, other) => other.log_time_ms - one.log_time_ms);
   limits.sort((one, other) => other.used / other.max - one.used / one.max);
   const quotas = limits.filter((it) => it.prefix !== null);
   const shared = limits.filter((it) => it.prefix === null && it.used > 0);
   return [
     card(
       'Users',
-      muted(`${part}${counted(users.length, 'user')} on ${counted(nodes, 'node')}`),
-      userTable(shown),
+      muted(`${counted(users.length, 'user')} on ${counted(nodes, 'node')}`),
+      userTable(part.rows(users)),
+      part.pager(users.length),
     ),
     quotas.length > 0 && card('Quotas', null, quotaTable(quotas)),
     card('Shared limits', muted('Those that are in use'), limitTable(shared)),

@@ -8,11 +8,10 @@ use serde::{Deserialize, Serialize};
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::{Access, Command};
 use warlock_bridge::problem::Problem;
+use warlock_resp::units::parse_duration;
 
 use super::{invalid, respond_at_length};
 use crate::parameters::{Given, ID_MAX, Kind, Parameter};
-
-const SINCE_MAX: Duration = Duration::from_hours(24 * 3650);
 
 const QUESTION: &[Parameter] = &[
     Parameter {
@@ -24,9 +23,16 @@ const QUESTION: &[Parameter] = &[
     Parameter { name: "lost", kind: Kind::Flag, help: "Only holds that were not released." },
     Parameter {
         name: "since",
-        kind: Kind::Time(Duration::from_millis(1), SINCE_MAX),
-        help: "Only holds that have ended within this time, or not yet.",
+        kind: Kind::Text,
+        help: "Only holds that have ended after this time, or not yet. A time is a date such as \
+               2027-01-04T02:00:00Z, or a duration before now such as 12h.",
     },
+    Parameter {
+        name: "until",
+        kind: Kind::Text,
+        help: "Only holds that were granted up to this time.",
+    },
+    Parameter { name: "cursor", kind: Kind::Text, help: "The field next of the previous page." },
     Parameter {
         name: "count",
         kind: Kind::Number(ID_MAX),
@@ -42,6 +48,9 @@ struct History {
     holds: Vec<Hold>,
     /// Where holds may be missing.
     gaps: Vec<Gap>,
+    /// The cursor of the next page, if this node has older holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
 }
 
 /// One grant of one lock. A number or date that the node has not seen is null.
@@ -49,6 +58,9 @@ struct History {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Hold {
     name: String,
+    /// The exact bytes of a name that is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name_base64: Option<String>,
     owner: String,
     user: String,
     token: i64,
@@ -103,9 +115,16 @@ async fn list_holds(caller: Caller, uri: Uri) -> Result<Response, Problem> {
         (None, prefix) => command.arg(prefix.unwrap_or_default()).arg("PREFIX"),
         (Some(_), Some(_)) => return Err(invalid("give either a name or a prefix")),
     };
-    for (option, number) in [("SINCE", given.number("since")), ("COUNT", given.number("count"))] {
-        command = number.into_iter().fold(command, |it, number| it.arg(option).number(number));
+    for option in ["since", "until"] {
+        let Some(time) = given.text(option) else { continue };
+        // The node parses a date.
+        command = match parse_duration(time, Duration::from_secs(1)) {
+            Ok(ago) => command.arg(option).arg(ago.as_millis().min(ID_MAX.into()).to_string()),
+            Err(_) => command.arg(option).arg(time),
+        };
     }
+    command = given.number("count").into_iter().fold(command, |it, n| it.arg("COUNT").number(n));
+    command = given.text("cursor").into_iter().fold(command, |it, at| it.arg("CURSOR").arg(at));
     let reply = caller.read(command.args(given.flag("lost").then_some("LOST"))).await?;
     let history: Option<History> = reply.as_bytes().and_then(|it| serde_json::from_slice(it).ok());
     let history = history.ok_or_else(|| Problem::unexpected("LOCK.HISTORY"))?;

@@ -174,9 +174,15 @@ impl Security {
 
     /// The newest records of the audit trail whose number is above `after`, oldest first.
     pub fn audit(&self, after: u64, most: usize) -> Vec<AuditRecord> {
+        self.audit_between(after, u64::MAX, most)
+    }
+
+    /// Like [`audit`](Self::audit), but only the records whose number is below `before`.
+    pub fn audit_between(&self, after: u64, before: u64, most: usize) -> Vec<AuditRecord> {
         let trail = self.audit.read();
+        let end = trail.partition_point(|it| it.number < before);
         let first = trail.partition_point(|it| it.number <= after);
-        trail.range(first.max(trail.len().saturating_sub(most))..).cloned().collect()
+        trail.range(first.clamp(end.saturating_sub(most), end)..end).cloned().collect()
     }
 
     /// Tells readers that the data may be newer than the users, until the next publication.

@@ -1,8 +1,10 @@
-//! Formats dates for log lines and messages.
+//! Formats dates for log lines and messages, and parses those that users write.
 
 use std::fmt;
+use std::str::FromStr;
 
-use time::UtcDateTime;
+use time::format_description::well_known::Rfc3339;
+use time::{OffsetDateTime, UtcDateTime};
 
 /// Microseconds since the Unix epoch, shown as date and time in UTC.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +17,20 @@ impl fmt::Display for Date {
         let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.as_hms());
         let month = u8::from(month);
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+    }
+}
+
+impl FromStr for Date {
+    type Err = &'static str;
+
+    /// Parses RFC 3339, which also allows a space in place of the `T`.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339);
+        let date = parse(text).map_err(|_| match parse(&format!("{text}Z")) {
+            Ok(_) => "it needs a zone: add Z for UTC, or an offset such as +01:00",
+            Err(_) => "write it like '2027-01-09 02:00:00Z' or '2027-01-09 03:00:00+01:00'",
+        })?;
+        u64::try_from(date.unix_timestamp_nanos() / 1000).map(Self).map_err(|_| "it is before 1970")
     }
 }
 

@@ -182,14 +182,13 @@ pub(super) const SHORT: &str = "
     session.close session.open session.renew setbit setex setnx setrange shared.apply shared.hello
     shared.tag sintercard sinterstore sismember slowlog|help slowlog|len slowlog|reset smismember
     smove spublish srem strlen sunionstore sunsubscribe swapdb time touch ttl type unlink
-    unsubscribe unwatch wait waitaof warlock|cert warlock|digest warlock|help warlock|history
-    warlock|local-reads warlock|members warlock|membership warlock|overview warlock|priority
-    warlock|ready warlock|secure warlock|status warlock|token warlock|upgrade warlock|version watch
-    xack xackdel xadd xdel xdelex xgroup|create xgroup|createconsumer xgroup|delconsumer
-    xgroup|destroy xgroup|help xgroup|setid xinfo|help xlen xnack xsetid xtrim zadd zcard zcount
-    zdiffstore zincrby zintercard zinterstore zlexcount zmscore zrangestore zrank zrem
-    zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore zunionstore
-";
+    unsubscribe unwatch wait waitaof warlock|allowed warlock|cert warlock|digest warlock|help
+    warlock|history warlock|local-reads warlock|members warlock|membership warlock|overview
+    warlock|priority warlock|ready warlock|secure warlock|status warlock|token warlock|upgrade
+    warlock|version watch xack xackdel xadd xdel xdelex xgroup|create xgroup|createconsumer
+    xgroup|delconsumer xgroup|destroy xgroup|help xgroup|setid xinfo|help xlen xnack xsetid xtrim
+    zadd zcard zcount zdiffstore zincrby zintercard zinterstore zlexcount zmscore zrangestore
+    zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore zunionstore";
 
 /// Commands with short replies that the test cannot try. They end the node, change its cluster,
 /// connect to another server, remove the data, or write a snapshot.

@@ -24,22 +24,30 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let usual = if output.terminal && !output.json { SCREEN_COUNT } else { HISTORY_COUNT_MAX };
-    let (count, prefix) = (request.last.unwrap_or(usual), request.name.strip_suffix('*'));
-    let since = request.since.map(|it| it.as_millis().min(i64::MAX as u128).to_string());
+    let (count, name) = (request.last.unwrap_or(usual), request.name.as_encoded_bytes());
+    let (prefix, name) = (name.strip_suffix(b"*"), name.strip_suffix(b"*").unwrap_or(name));
     let command = Command::new("LOCK.HISTORY")
-        .args([prefix.unwrap_or(&request.name), "COUNT", &count.to_string()])
+        .arg(name)
+        .args(["COUNT", &count.to_string()])
         .args(prefix.map(|_| "PREFIX"))
         .args(request.lost.then_some("LOST"))
-        .args(since.iter().flat_map(|ms| ["SINCE", ms]));
-    let answer = gather(client, &command, output).await?;
+        .args(request.since.iter().flat_map(|time| ["SINCE", time]))
+        .args(request.until.iter().flat_map(|time| ["UNTIL", time]));
+    // A cursor is valid only for the record of one node.
+    let answer = Answer { next: None, ..gather(client, &command, output).await? };
     let answer = answer.finish(count, HoldKind::asked(request.lost));
-    let mut text = table(&answer.holds, prefix.is_some(), output);
-    if answer.holds.is_empty() && prefix.unwrap_or(&request.name).contains('*') {
+    // A gap that may hide the newest holds comes first, so that no older hold passes for the last.
+    let newest = answer.holds.iter().filter_map(|it| it.ended_at.as_ref()).max();
+    let (above, below): (Vec<_>, Vec<_>) =
+        answer.gaps.iter().partition(|it| it.reason != GapReason::Count && Some(&it.to) > newest);
+    let mut text = String::from_iter(above.into_iter().map(note));
+    text += &table(&answer.holds, prefix.is_some(), output);
+    if answer.holds.is_empty() && name.contains(&b'*') {
         text += "only a * at the end is a wildcard: name a prefix, such as 'jobs:*'\n";
     } else if answer.holds.is_empty() && prefix.is_some() && !request.lost {
         text += "a prefix leaves out present holders: see `warlock-admin locks`\n";
     }
-    text.extend(answer.gaps.iter().map(note));
+    text.extend(below.into_iter().map(note));
     output.show(&answer, &text);
     Ok(())
 }
@@ -135,7 +143,7 @@ fn note(gap: &Gap) -> String {
     let why = match gap.reason {
         GapReason::Away => "no node that answered has a record of that time",
         GapReason::Dropped => "the nodes have dropped them",
-        GapReason::Count => "ask for fewer locks or a shorter time, or for more with --last",
+        GapReason::Count => "ask for older holds with --until, or for more with --last",
     };
     format!("gap: {what} may be missing {}: {why}\n", escape(&when))
 }

@@ -169,7 +169,7 @@ impl Space {
     }
 
     /// The newest version of a key that exists.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Version<'_>> {
+    pub fn get(&self, key: &[u8]) -> Option<Version<'_>> {
         self.current.find(&sought(key)).map(Version::decode).filter(|it| it.key == key)
     }
 

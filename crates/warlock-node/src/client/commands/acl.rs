@@ -4,10 +4,11 @@ mod names;
 
 use std::sync::Arc;
 
-use warlock_resp::ReplyWriter;
 use warlock_resp::text::escape;
+use warlock_resp::{ReplyWriter, Request};
 use warlock_store::access::{
-    Access, Account, Act, CATEGORIES, Change, REVOKED, Selector, UsersChange, without_secrets,
+    Access, Account, Act, CATEGORIES, Change, Denial, REVOKED, Selector, UsersChange,
+    without_secrets,
 };
 use warlock_store::limits::{USERS_LENGTH, USERS_MAX};
 use warlock_store::{CommandError, CommandSpec, Reader, acl_categories, authorize, authorize_etcd};
@@ -142,10 +143,28 @@ fn categories(call: &mut Call<'_>) -> Outcome {
 }
 
 fn dry_run(call: &mut Call<'_>) -> Outcome {
-    let (access, request) = (access(call)?, call.request.skip(3));
-    let (user, name) = (call.args.next()?, request.name());
+    let (access, user) = (access(call)?, call.args.next()?);
     let account = access.users.named(user);
     let account = account.ok_or_else(|| format!("ERR User '{}' not found", shown(user)))?;
+    match denial(call, Some(account), call.request.skip(3))? {
+        None => call.ok(),
+        Some(denial) => call.bulk(denial.explanation(account.name())),
+    }
+}
+
+/// `WARLOCK ALLOWED`: a dry run for the client's own user.
+pub(super) fn allowed(call: &mut Call<'_>) -> Outcome {
+    let denial = denial(call, call.connection.login.account(), call.request.skip(2))?;
+    call.integer(denial.is_none())
+}
+
+/// Why the rules of a user deny a request. A cluster without users has no `account`.
+fn denial(
+    call: &Call<'_>,
+    account: Option<&Account>,
+    request: Request<'_>,
+) -> Result<Option<Denial>, CommandError> {
+    let name = request.name();
     let unknown = || format!("ERR Command '{}' not found", shown(name));
     let spec = find(name).or_else(|| call.node.shared.store.lookup(name)).ok_or_else(unknown)?;
     let specific = match spec.subcommands.is_empty() || request.len() == 1 {
@@ -155,11 +174,10 @@ fn dry_run(call: &mut Call<'_>) -> Outcome {
     if !specific.accepts_length(request.len()) {
         return Err(CommandError::Arity.text(specific.name).into());
     }
-    let verdict = authorize(account, spec, &request, call.connection.database);
-    match verdict.and_then(|()| authorize_etcd(account, spec, request)) {
-        Ok(()) => call.ok(),
-        Err(denial) => call.bulk(denial.explanation(account.name())),
-    }
+    Ok(account.and_then(|account| {
+        let verdict = authorize(account, spec, &request, call.connection.database);
+        verdict.and_then(|()| authorize_etcd(account, spec, request)).err()
+    }))
 }
 
 fn draw_password(call: &mut Call<'_>) -> Outcome {

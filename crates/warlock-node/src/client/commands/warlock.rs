@@ -14,6 +14,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use warlock_resp::decimal;
 use warlock_resp::text::decode;
+use warlock_store::Property;
 
 use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Kind, Needs, Row, family, reply_help, subcommand};
@@ -69,7 +70,7 @@ pub(super) const COMMANDS: &[Row] = &[
     security("warlock|cert", -3, cert::cert, "Use or replace the certificate authority")
         .usage("<CA | ISSUE user [TTL seconds] | ROTATE-CA [FINISH]>"),
     security("warlock|audit", -2, audit, "Return the newest audit events, or add a note")
-        .usage("[count | NOTE text]"),
+        .usage("[count [BEFORE number] | NOTE text]"),
     security("warlock|token", -3, token::token, "Create, list or revoke join tokens")
         .usage("<CREATE [TTL seconds] [USES count] | LIST | REVOKE id>"),
     security("warlock|quota", -3, quota::quota, "").usage("<SET prefix bytes | DEL prefix | LIST>")
@@ -87,6 +88,9 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("warlock|watch", 3, observing::watch, "noscript").usage("pattern")
         .categories("admin dangerous").needs(Needs::Quorum)
         .docs("0.2.0", "O(1)", "Be told of the changes of keys and locks with matching names"),
+    row("warlock|allowed", -3, super::acl::allowed, "").usage("command [arg [arg ...]]")
+        .with(Property::NeedsNoRight).kind(Kind::Diagnostic)
+        .docs("0.7.0", "O(1)", "Tell whether the user of this client may run a command"),
     row("warlock|version", 2, version, "Return the version of this node")
         .kind(Kind::Diagnostic).kind(Kind::Joining).kind(Kind::Queueable),
     row("warlock|help", 2, reply_help, "Print this help")
@@ -119,17 +123,23 @@ fn operate(call: &mut Call<'_>) -> Outcome {
 }
 
 fn audit(call: &mut Call<'_>) -> Outcome {
-    let most = match call.args.rest().collect::<Vec<_>>()[..] {
-        [] => usize::MAX,
+    let number = |text| {
+        let number = decimal::parse(text).and_then(|it| u64::try_from(it).ok());
+        number.ok_or("ERR the count is not an integer or out of range")
+    };
+    let (most, before) = match call.args.rest().collect::<Vec<_>>()[..] {
+        [] => (u64::MAX, u64::MAX),
         [verb, text] if verb.eq_ignore_ascii_case(b"NOTE") => {
             return call.act(format!("WARLOCK AUDIT NOTE {}", decode(text)), Vec::new());
         }
-        [count] => decimal::parse(count)
-            .and_then(|it| usize::try_from(it).ok())
-            .ok_or("ERR the count is not an integer or out of range")?,
+        [count] => (number(count)?, u64::MAX),
+        [count, option, end] if option.eq_ignore_ascii_case(b"BEFORE") => {
+            (number(count)?, number(end)?)
+        }
         _ => return Err(SYNTAX),
     };
-    let records = call.node.shared.store.security().audit(0, most);
+    let most = usize::try_from(most).unwrap_or(usize::MAX);
+    let records = call.node.shared.store.security().audit_between(0, before, most);
     json(&records.iter().map(AuditLine::from).collect::<Vec<_>>(), call)
 }
 

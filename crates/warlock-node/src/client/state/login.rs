@@ -267,7 +267,11 @@ impl Login {
             }
             Standing::Restricted | Standing::Renewing => {
                 let account = self.account.as_ref().ok_or(Refusal::Barred(Bar::NoLogin))?;
-                authorize(account, spec, &request, db).map_err(Refusal::Denied)
+                authorize(account, spec, &request, db).or_else(|denial| {
+                    let is_free =
+                        spec.specific(&request).unwrap_or(spec).has(Property::NeedsNoRight);
+                    is_free.ok_or(Refusal::Denied(denial))
+                })
             }
         }
     }

@@ -16,13 +16,19 @@ pub struct Answer {
     pub holds: Vec<Hold>,
     /// The newest first.
     pub gaps: Vec<Gap>,
+    /// The cursor of the next page in the record of one node, if there are older holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
 }
 
 /// One grant of one lock. A number or date that the node has not seen is `None`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
-    /// The lock. Bytes that are not UTF-8 are replaced.
+    /// The lock. Bytes that are not UTF-8 are escaped.
     pub name: String,
+    /// The exact bytes of a name that is not UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name_base64: Option<String>,
     /// The owner of the request; for etcd, the lease, the user, the address and the candidate.
     pub owner: String,
     /// Who has requested it.
@@ -100,6 +106,10 @@ impl HoldKind {
         if is_lost { &[Self::ShortLost, Self::LongLost] } else { &Self::ALL }
     }
 
+    pub(super) const fn is_short(self) -> bool {
+        matches!(self, Self::ShortReleased | Self::ShortLost)
+    }
+
     pub(super) const fn is_saved(self) -> bool {
         !matches!(self, Self::ShortReleased)
     }
@@ -153,8 +163,8 @@ impl Answer {
 }
 
 impl Hold {
-    fn key(&self) -> (u64, &str) {
-        (self.token, &self.name)
+    fn key(&self) -> (u64, &str, Option<&str>) {
+        (self.token, &self.name, self.name_base64.as_deref())
     }
 
     /// Adds what another record of the same hold knows.

@@ -5,6 +5,7 @@
 
 pub mod answer;
 mod coverage;
+pub(crate) mod cursor;
 mod etcd;
 mod loss_log;
 pub mod meters;

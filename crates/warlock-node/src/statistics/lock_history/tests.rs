@@ -1,16 +1,17 @@
 //! The rules of the history, on a real state machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use warlock_store::conformance::Replica;
-use warlock_store::{HoldEnd, LockSight, push_word};
+use warlock_store::{HoldEnd, LockSight, Pattern, push_word};
 
 use super::LockHistory;
-use super::answer::{Answer, Gap, GapReason, HoldKind};
+use super::answer::{Answer, Gap, GapReason, Hold, HoldKind};
+use super::cursor::Cursor;
 use super::loss_log::{LossLog, WINDOW_MS};
 use super::meters::{Meters, Times};
-use super::query::{Present, Question};
+use super::query::{Names, Present, Question};
 use super::record::{Head, Record};
 use super::saving::Mark;
 use crate::limits::{
@@ -92,13 +93,33 @@ impl Rig {
     }
 
     fn answer(&self, name: &str, is_lost: bool, count: usize) -> Answer {
-        let (is_prefix, name) = (name.ends_with('*'), name.trim_end_matches('*').as_bytes());
-        let sight = LockSight::default();
-        let question = Question { name, is_prefix, is_lost, since_ms: 0, count, sight };
+        let names = match name.strip_suffix('*') {
+            Some(prefix) => Names::Prefix(prefix.as_bytes()),
+            None => Names::Exact(name.as_bytes()),
+        };
+        self.query(&Question { is_lost, ..question(names, count) })
+    }
+
+    fn query(&self, question: &Question<'_>) -> Answer {
         let (store, date_ms) = (&self.replica.reader, self.replica.log_time_us / 1000);
-        let (holders, access) = (store.lock_holders(name, count + 1).unwrap(), store.access());
+        let holders = |name| store.lock_holders(name, question.count + 1).unwrap();
+        let (holders, access) = (question.held_name().map_or_default(holders), store.access());
         let present = Present { holders, access: &access, clock: store.clock(), date_ms };
-        self.history.answer(&question, &present)
+        self.history.answer(question, &present)
+    }
+
+    /// The holds of each page for the names that match a pattern.
+    fn pages(&self, pattern: &str, count: usize) -> Vec<Vec<Hold>> {
+        let names = Names::Matching(Pattern::parse(pattern.as_bytes()).unwrap());
+        let (mut question, mut pages) = (question(names, count), Vec::new());
+        while pages.is_empty() || question.cursor.is_some() {
+            let Answer { holds, gaps, next } = self.query(&question);
+            let cuts = gaps.iter().filter(|it| it.reason == GapReason::Count).count();
+            assert_eq!(cuts, usize::from(next.is_some()), "{gaps:?}");
+            question.cursor = next.map(|it| Cursor::parse(it.as_bytes()).unwrap());
+            pages.push(holds);
+        }
+        pages
     }
 
     /// The owner, the wait, the length and the end of each hold.
@@ -127,6 +148,11 @@ impl Rig {
             recording.shelve(&Record { head, notes: &[], words: &words });
         }
     }
+}
+
+fn question(names: Names<'_>, count: usize) -> Question<'_> {
+    let sight = LockSight::default();
+    Question { names, is_lost: false, since_ms: 0, until_ms: u64::MAX, cursor: None, count, sight }
 }
 
 const fn head(token: u64, date_ms: u64, end: HoldEnd) -> Head {
@@ -171,6 +197,73 @@ fn each_end_has_its_cause_and_the_present_holder_comes_first() {
     let cut = rig.answer("job", false, 2);
     assert_eq!((cut.holds.len(), cut.gaps[0].reason), (2, GapReason::Count));
     assert_eq!(Some(&cut.gaps[0].to), lost[1].ended_at.as_ref());
+}
+
+#[test]
+fn the_pages_have_each_hold_once_even_if_many_end_together() {
+    let mut rig = Rig::new();
+    for round in 0..4 {
+        rig.hold("a:job", "short", 0);
+        rig.hold("b:job", "long", 1001 * (round % 2));
+        rig.hold("other", "short", 0);
+        rig.ask("LOCK.ACQUIRE c:job lost PX 5 ALSO a:job b:job");
+        rig.pass(5);
+    }
+    let key = |it: &Hold| (it.token, it.name.clone());
+    let [all] = &rig.pages("*job", 20)[..] else { panic!("one page has all") };
+    let all = BTreeSet::from_iter(all.iter().map(key));
+    assert_eq!(all.len(), 20);
+    for count in 1..8 {
+        let pages = rig.pages("*job", count);
+        assert_eq!((pages.len(), pages.concat().len()), (20_usize.div_ceil(count), 20));
+        assert_eq!(BTreeSet::from_iter(pages.concat().iter().map(key)), all);
+    }
+}
+
+#[test]
+fn a_costly_pattern_takes_more_pages_and_misses_nothing() {
+    let mut rig = Rig::new();
+    for number in 0..500 {
+        rig.hold(&format!("{}{number}", "n".repeat(1000)), "a", 1);
+    }
+    let pages = rig.pages(&format!("*{}7*", "?".repeat(60)), HISTORY_COUNT_MAX);
+    assert!(pages.len() > 1);
+    assert_eq!(pages.concat().len(), (0..500).filter(|it| it.to_string().contains('7')).count());
+}
+
+#[test]
+fn a_time_range_has_the_holds_that_overlap_it_also_across_midnight() {
+    const DAY_MS: u64 = 86_400_000;
+    let mut rig = Rig::new();
+    let midnight_ms = (rig.replica.log_time_us / 1000 / DAY_MS + 2) * DAY_MS;
+    rig.pass(midnight_ms - 3000 - rig.replica.log_time_us / 1000);
+    for owner in ["before", "across", "after"] {
+        rig.hold("job", owner, 2000);
+    }
+    rig.ask("LOCK.ACQUIRE job now PX 900000");
+    let owners = |since_ms, until_ms| {
+        let answer =
+            rig.query(&Question { since_ms, until_ms, ..question(Names::Exact(b"job"), 9) });
+        Vec::from_iter(answer.holds.into_iter().map(|it| it.owner)).join(" ")
+    };
+    assert_eq!(owners(midnight_ms, midnight_ms), "across");
+    assert_eq!(owners(0, midnight_ms), "across before");
+    assert_eq!(owners(midnight_ms, u64::MAX), "now after across");
+    assert_eq!(owners(midnight_ms + 5000, midnight_ms + 6000), "now");
+    let across = rig.answer("job", false, 9).holds.remove(2);
+    assert!(across.granted.unwrap().ends_with("T23:59:59.000Z"));
+    assert!(across.ended_at.unwrap().ends_with("T00:00:01.000Z"));
+}
+
+#[test]
+fn a_name_that_is_not_utf8_differs_from_its_escaped_form() {
+    let mut rig = Rig::new();
+    rig.replica.apply(&[b"LOCK.ACQUIRE", b"a\xff", b"me", b"PX", b"1", b"ALSO", br"a\xff"]);
+    rig.history.record(&rig.replica.applier, false);
+    rig.pass(1);
+    let holds = rig.answer("a*", true, 9).holds;
+    let names = BTreeSet::from_iter(holds.iter().map(|it| (&*it.name, it.name_base64.as_deref())));
+    assert_eq!(names, [(r"a\xff", None), (r"a\xff", Some("Yf8="))].into());
 }
 
 #[test]

@@ -140,6 +140,25 @@ impl EtcdLocks {
         }))
     }
 
+    /// Counts the contenders of a lease, and describes up to `most` of them after `offset`.
+    pub(super) fn of_lease(
+        &self,
+        locks: &mut Locks<'_, '_>,
+        lease: i64,
+        (offset, most): (usize, usize),
+        work: &mut u64,
+    ) -> Outcome<(u64, Vec<RequestRow>)> {
+        let all = Vec::from_iter(self.space.contenders_of(lease).inspect(|_| *work += 1).flatten());
+        let mut rows = Vec::new();
+        for contender in all.iter().skip(offset).take(most) {
+            let key = self.space.get(contender.key).filter(|it| self.visibility.shows(&it.key));
+            let Some(key) = key else { continue };
+            let is_holder = self.space.is_holder(contender, work);
+            rows.extend(self.request(locks, contender.name, &key, is_holder)?);
+        }
+        Ok((all.len() as u64, rows))
+    }
+
     fn shows(&self, queue: &[Version<'_>]) -> bool {
         queue.iter().all(|it| self.visibility.shows(&it.key))
     }

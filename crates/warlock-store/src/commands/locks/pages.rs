@@ -38,7 +38,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = rows![
         .usage("name [ETCD] [LIMIT offset count] [WITHCHAIN]"),
     read("session.scan", -2, scan_sessions, "", "lock")
         .docs(SINCE, PAGE, "Incrementally iterate the sessions, the oldest first")
-        .usage("cursor [COUNT count] [WITHINFO]"),
+        .usage("cursor [COUNT count] [WITHINFO] [WITHETCD] [LIMIT offset count]"),
 ];
 
 /// Rows of a page if the client does not say.
@@ -61,17 +61,20 @@ struct Options {
     /// Whether to list the names that have a mark, instead of those that have lock requests.
     is_marked: bool,
     has_info: bool,
+    /// The offset and the count of the requests that a row describes for each session.
+    requests: (usize, usize),
     extras: Extras,
 }
 
 impl Options {
     fn parse(step: &Step<'_, '_, '_>, are_locks: bool) -> Outcome<Self> {
         let (mut args, has_marks) = (step.args(1), step.scope.shared.has(Feature::LockProtocol));
-        let has_extras = are_locks && step.scope.shared.has(Feature::LockOverview);
+        let has_extras = step.scope.shared.has(Feature::LockOverview);
         let word = args.next()?;
-        let etcd_cursor = parse_etcd_cursor(word).filter(|_| has_extras);
+        let etcd_cursor = parse_etcd_cursor(word).filter(|_| has_extras && are_locks);
         let cursor = if etcd_cursor.is_some() { CURSOR_END } else { parse_cursor(word)? };
-        let mut options = Self { cursor, etcd_cursor, count: COUNT, ..Self::default() };
+        let mut options =
+            Self { cursor, etcd_cursor, count: COUNT, requests: (0, SAMPLE), ..Self::default() };
         while !args.is_empty() {
             match () {
                 () if args.takes("COUNT") => {
@@ -81,7 +84,13 @@ impl Options {
                 () if are_locks && args.takes("WAITING") => options.is_by_wait = true,
                 () if are_locks && has_marks && args.takes("MARKED") => options.is_marked = true,
                 () if has_extras && args.takes("WITHETCD") => options.extras.has_etcd = true,
-                () if has_extras && args.takes("WITHCHAIN") => options.extras.has_chains = true,
+                () if has_extras && are_locks && args.takes("WITHCHAIN") => {
+                    options.extras.has_chains = true;
+                }
+                () if has_extras && !are_locks && args.takes("LIMIT") => {
+                    let (offset, count) = (parse_count(args.next()?)?, parse_count(args.next()?)?);
+                    options.requests = (to_usize(offset), to_usize(count).min(LOCK_PAGE_ROWS));
+                }
                 () if are_locks && args.takes("MATCH") => {
                     options.pattern = Some(Pattern::parse(args.next()?).ok_or(PATTERN_TOO_LONG)?);
                 }
@@ -288,19 +297,24 @@ fn queue(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn scan_sessions(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (options, asker) = (Options::parse(step, false)?, step.scope.asker());
     let (visibility, mut rows) = (KeyVisibility::of_locks(asker.clone()), Vec::new());
+    let (etcd, mut work) = (options.extras.etcd(step)?, 0);
+    let part = if options.has_info { options.requests } else { (0, 0) };
     let next = Locks::with(step.scope, |locks| -> Outcome<u64> {
         let most = to_usize(LOCK_PAGE_WORK / DECODED);
         let ids = locks.sessions().listed(options.cursor, most + 1)?;
         for (looked_at, id) in ids.into_iter().enumerate() {
-            if rows.len() >= options.count || looked_at >= most {
+            if rows.len() >= options.count || looked_at >= most || work >= LOCK_PAGE_WORK {
                 return Ok(id);
             }
             let session = locks.sessions().get(id)?;
             if let Some(session) =
                 session.filter(|it| !visibility.is_restricted() || it.user == asker.1)
             {
-                let sample = if options.has_info { SAMPLE } else { 0 };
-                rows.push(SessionRow::of(locks, (id, session), sample, &visibility)?);
+                let mut row = SessionRow::of(locks, (id, session), part, &visibility)?;
+                work += row.total.min(part.0.saturating_add(part.1) as u64) * DECODED;
+                etcd.as_ref()
+                    .map_or(Ok(()), |it| row.add_contenders(locks, it, part, &mut work))?;
+                rows.push(row);
             }
             locks.scope.release()?;
         }
@@ -330,13 +344,30 @@ impl SessionRow {
     fn of(
         locks: &mut Locks<'_, '_>,
         (id, session): (u64, Session),
-        most: usize,
+        (offset, most): (usize, usize),
         visibility: &KeyVisibility,
     ) -> Outcome<Self> {
-        let (total, numbers) =
-            (locks.sessions().claim_count(id)?, locks.sessions().claims_of(id, most)?);
-        let requests = RequestRow::all(locks, &numbers, visibility)?;
+        let total = locks.sessions().claim_count(id)?;
+        let numbers = locks.sessions().claims_of(id, offset.saturating_add(most))?;
+        let requests = RequestRow::all(locks, numbers.get(offset..).unwrap_or(&[]), visibility)?;
         Ok(Self { id, session, now_ms: locks.scope.moment.now_ms(), total, requests })
+    }
+
+    /// Adds the etcd locks that a lease holds or waits for. They follow its native requests.
+    fn add_contenders(
+        &mut self,
+        locks: &mut Locks<'_, '_>,
+        etcd: &EtcdLocks,
+        (offset, most): (usize, usize),
+        work: &mut u64,
+    ) -> Outcome {
+        let Some(lease) = etcd.space.lease_of(self.id, &self.session.name) else { return Ok(()) };
+        let [start, end] =
+            [offset, offset.saturating_add(most)].map(|it| it.saturating_sub(to_usize(self.total)));
+        let (total, requests) = etcd.of_lease(locks, lease, (start, end - start), work)?;
+        self.total += total;
+        self.requests.extend(requests);
+        Ok(())
     }
 
     fn write(&self, access: &Access, reply: &mut ReplyWriter<'_>) {

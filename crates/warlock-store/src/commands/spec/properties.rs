@@ -61,6 +61,8 @@ pub enum Property {
     KeepsCaching,
     /// The command opens the stream of a session on its connection.
     OpensStream,
+    /// Every user may run the command, whatever its rules are.
+    NeedsNoRight,
 }
 
 /// What a command does to whole databases.

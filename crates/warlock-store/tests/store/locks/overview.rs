@@ -64,6 +64,26 @@ fn the_pages_have_each_lock_of_both_kinds_once() {
 }
 
 #[test]
+fn a_lease_lists_its_etcd_locks_after_its_native_ones() {
+    let mut trio = Trio::new();
+    contend(&mut trio, &[("b", 12), ("a", 11), ("b", 11), ("c", 11)]);
+    trio.ask(11, "ETCD.TXN PUT data v LEASE 11");
+    let id = values(&trio.ask(11, "LOCK.QUEUE a ETCD"), "session").remove(0);
+    trio.ask(11, &format!("LOCK.ACQUIRE native me SESSION {id}"));
+    let mut row = |options: &str| {
+        let reply = trio.ask(11, format!("SESSION.SCAN {id} COUNT 1 WITHINFO {options}").trim());
+        let [count, names, tokens] =
+            ["lock-count", "first-name", "token"].map(|it| values(&reply, it));
+        let holds = names.iter().zip(tokens).map(|(it, token)| format!("{it}:{}", token != "nil"));
+        Vec::from_iter(count.into_iter().chain(holds)).join(" ")
+    };
+    assert_eq!(row(""), "1 native:true");
+    assert_eq!(row("WITHETCD"), "4 native:true a:true b:false");
+    assert_eq!(row("WITHETCD LIMIT 2 9"), "4 b:false c:true");
+    assert_eq!(row("WITHETCD LIMIT 9 9"), "4");
+}
+
+#[test]
 fn a_page_ends_among_many_keys_that_are_no_locks() {
     let mut trio = Trio::new();
     contend(&mut trio, &[("z", 1)]);

@@ -171,7 +171,9 @@ fn require_same(
         Some(found) if account.hashes.contains(&hash(&found)) => {
             if !account.is_enabled {
                 "is off".to_owned()
-            } else if Recipe::described(&account.fields) != Some(Recipe::of(user)) {
+            } else if !Recipe::described(&account.fields)
+                .is_some_and(|it| it.is_like(&Recipe::of(user)))
+            {
                 "has other rights".to_owned()
             } else {
                 return Ok(found);

@@ -16,6 +16,8 @@ const COMMON: &str = "+@read +@pubsub +@transaction +@connection +cluster +senti
                       +script|load +script|exists +eval_ro +evalsha_ro +fcall_ro";
 /// Precedes [`COMMON`]. Libraries of functions belong to all users.
 const WRITING: &str = "+@write +@lock -function +eval +evalsha +fcall";
+/// The last rule. The console's page Live needs it, and shows only what the user may read.
+const WATCHING: &str = " +warlock|watch";
 
 /// What the tools and the console need to show the cluster and its locks, and to force one.
 const OPERATOR: &str = "+ping +info +client|setname +acl|whoami +warlock|status +warlock|members \
@@ -29,10 +31,10 @@ const SENTINEL_EVENTS: &str =
     "&[-+]* &switch-master &[-+]sdown &[-+]odown &+slave &+sentinel &+slave-reconf-done";
 
 /// The rules of a user: its own, and then its further selectors.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Recipe(Vec<Selector>);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct Selector {
     /// The rules for keys and channels, whose order has no effect.
     names: BTreeSet<String>,
@@ -52,6 +54,7 @@ impl Recipe {
             commands.push_str(" +@etcd -etcd.import");
             commands.push_str(if user.read_only { " -etcd.lease" } else { "" });
         }
+        commands.push_str(WATCHING);
         let key = if user.read_only { "%R~" } else { "~" };
         if user.all_keys {
             return Self(vec![Selector::new(&format!("{key}* &*"), &commands)]);
@@ -81,6 +84,14 @@ impl Recipe {
             Vec::from_value(fields.get("selectors")?.clone()).ok()?;
         let all = [fields].into_iter().chain(&others);
         all.map(Selector::described).collect::<Option<_>>().map(Self)
+    }
+
+    /// Whether both give access to the same data. [`WATCHING`] makes no difference to that.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        fn access(it: &Selector) -> (&BTreeSet<String>, &str) {
+            (&it.names, it.commands.trim_suffix(WATCHING))
+        }
+        self.0.iter().map(access).eq(other.0.iter().map(access))
     }
 
     /// The arguments of `ACL SETUSER`.
