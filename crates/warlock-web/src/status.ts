@@ -95,7 +95,8 @@ export interface Facts {
 export function statusOf({ name, isCurrent, unsaved, error, dropped }: Facts): SaveStatus {
   if (error && isRefusal(error)) {
     const subject = CLIENT_REFUSALS.includes(error.code) ? '' : `Cannot use ${name}: `;
-    const reason = sentence(subject + error.detail);
+    const detail = error.code === 'WRONGTYPE' ? 'its key holds another type' : error.detail;
+    const reason = sentence(subject + detail);
     return summarized({ state: 'refused', unsaved, reason, error, dropped });
   } else if (!isCurrent) {
     const detail = error?.code === 'unreachable' ? 'no node answers' : error?.detail;
@@ -160,11 +161,15 @@ export function quote(text: string): string {
 
 function combine(all: SaveStatus[]): SaveStatus {
   const state = STATES.findLast((state) => all.some((it) => it.state === state))!;
-  const reasons = new Set(all.flatMap((it) => it.reason ?? []));
+  const distinct = [...new Set(all.flatMap((it) => it.reason ?? []))];
+  // A document gets only the first sentences of a long reason.
+  const reasons = distinct.filter(
+    (one) => !distinct.some((it) => it !== one && it.startsWith(one)),
+  );
   return summarized({
     state,
     unsaved: all.reduce((sum, it) => sum + it.unsaved, 0),
-    reason: [...reasons].join(' ') || null,
+    reason: reasons.join(' ') || null,
     error: all.find((it) => it.state === state && it.error)?.error ?? null,
     dropped: all.flatMap((it) => it.dropped),
   });

@@ -4,11 +4,11 @@ import { webSocketClass } from './client/http/socket.js';
 import type { Warlock } from './client/warlock.js';
 import { serverUrlOf } from './document/connection.js';
 import type { FullProvider, Provider } from './document/provider.js';
+import { confirmation } from './document/saved.js';
 import { DocumentTracker } from './document/tracker.js';
 import type { StatusSource } from './status.js';
 import { isText, onAbort } from './util.js';
 
-export { saved } from './document/saved.js';
 export type { Provider };
 
 interface ProviderOptions {
@@ -51,6 +51,18 @@ export async function openDocument<Doc, P extends Provider>(
   trackers.set(provider, new DocumentTracker(name, full, http, storageName));
   onAbort([http.closing.signal], () => provider.destroy());
   return provider;
+}
+
+/**
+ * Resolves when all changes that this client has made so far are on the disks of a majority, with
+ * the updates that they build on. It takes any `WebsocketProvider` of a gateway, and waits while
+ * that is offline or a quota is full.
+ *
+ * It fails with `not-saved` if the gateway has refused a change, or if you disconnect or destroy
+ * the provider or the document.
+ */
+export function saved(provider: Provider): Promise<void> {
+  return trackers.get(provider)?.saved() ?? confirmation(provider);
 }
 
 /**

@@ -171,6 +171,7 @@ test('the queue example shows what people type as text', async () => {
   await student.getByLabel('Your question').fill(MARKUP);
   await student.keyboard.press('Enter');
   await teacher.locator('#waiting').getByText(MARKUP).last().waitFor();
+  await student.locator('#place:focus').waitFor();
   // A reopened tab has a new session.
   await student.evaluate(() => sessionStorage.clear());
   await student.reload();
@@ -213,9 +214,9 @@ async function doubleTap(page, button, between) {
 }
 
 test('a double tap acts once, and changes of others leave the focus', async () => {
+  const [first, second] = await openExample('shopping');
   await cluster.ask('DEL app:shopping:items');
   await cluster.ask('SADD app:shopping:items bread eggs milk');
-  const [first, second] = await openExample('shopping');
   const bought = (page, item) => page.locator('li', { hasText: item }).getByRole('button');
   await bought(second, 'milk').focus();
   await doubleTap(first, bought(first, 'bread'), () =>
@@ -226,7 +227,6 @@ test('a double tap acts once, and changes of others leave the focus', async () =
   await second.keyboard.press('Enter');
   await bought(first, 'milk').waitFor({ state: 'detached' });
   assert.equal(await second.locator('li:focus span').textContent(), 'eggs');
-  await bought(second, 'eggs').waitFor();
   await second.keyboard.press('Tab');
   await eventually(async () => {
     // A press right after the last one is taken for a double tap.
@@ -243,7 +243,6 @@ test('a double tap acts once, and changes of others leave the focus', async () =
     await page.getByLabel('Your name').fill(name);
     const button = page.getByRole('button', { name: 'Join the queue' });
     await doubleTap(page, button, () => page.getByText('You are number').waitFor());
-    assert.equal(await page.locator('#place:focus').count(), 1);
   }
   const teacher = await visit(stage.browser, address('queue', 3));
   await teacher.getByText('Ben').waitFor();

@@ -57,6 +57,14 @@ test('the examples of the manual run in Node', async () => {
   const objects = await printed(`${examples('Shared objects')[0]} await warlock.close();`);
   assert.equal(objects.at(-1), "[ 'ana' ]");
   await printed(examples('Yjs documents')[0]);
+  const ending = `await tasks.saved();
+    await (await import('warlock-web/yjs')).saved(provider);
+    await new Promise(setImmediate);
+    console.log('end');
+    await warlock.close();
+    provider.doc.destroy();`;
+  const statuses = await printed(examples('Show whether changes are saved')[0] + ending);
+  assert.equal(statuses[statuses.indexOf('end') - 1], 'Saved ');
   const keys = [
     ['GET', 'report:state'],
     ['GET', 'report:runs'],

@@ -11,6 +11,7 @@ import { chromiumOptions, Cluster, eventually, PATIENCE_MS, range, Relay } from 
 import { load } from './yjs-wire.js';
 
 const [ITEMS, GUESTS, NOTE] = ['items', 'guests', 'note'].map((it) => `app:shopping:${it}`);
+const FULL = /^The quota [^.]* is full[^.]*\.( Delete keys[^.]*\.)?$/;
 const CALLS = 'app:queue:queue:calls';
 
 let site, cluster, browser;
@@ -102,7 +103,7 @@ test('a note whose key gets another type says so, and is followed after the repa
   await page.getByLabel('Note').fill('first');
   await eventually(async () => assert.equal(await storedNote(), 'first'));
   await cluster.ask(`SET ${NOTE} oops`);
-  await shows(page, 'Refused', /^Cannot use app:shopping:note: .*wrong kind/);
+  await shows(page, 'Refused', /^Cannot use app:shopping:note: its key holds another type\.$/);
   await page.getByLabel('Note').fill('first, second');
   await shows(page, 'Refused, 1 unsaved', /app:shopping:note/);
   await cluster.ask(`DEL ${NOTE}`);
@@ -117,19 +118,19 @@ test('a queue whose key gets another type says so, and recovers after the repair
   const page = await open('queue');
   await join(page, 'Ana');
   await page.getByText('You are number 1.').waitFor();
-  await cluster.send([
-    ['RENAME', CALLS, 'aside'],
-    ['SET', CALLS, 'oops'],
-  ]);
-  await shows(page, 'Refused', /^Cannot use queue: .*wrong kind/);
-  await tap(page, '#next');
-  await shows(page, 'Refused, 1 dropped', /wrong kind/);
-  assert.equal(await page.textContent('#changes'), 'Not saved in queue (WRONGTYPE): call "first"');
+  await cluster.ask(`RENAME ${CALLS} aside`);
+  await page.getByText('Nobody is waiting.').waitFor();
+  await cluster.ask(`SET ${CALLS} oops`);
+  await shows(page, 'Refused', /^Cannot use queue: its key holds another type\.$/);
+  await join(page, 'Ben');
+  await shows(page, 'Refused, 1 dropped', /another type/);
+  assert.equal(await page.textContent('#changes'), 'Not saved in queue (WRONGTYPE): call "join"');
   await cluster.ask(`RENAME aside ${CALLS}`);
   await shows(page, '1 dropped');
   await page.getByText('You are number 1.').waitFor();
   await tap(page, '#next');
-  await page.getByText('It is your turn.').waitFor();
+  await serves(page, 'Ana');
+  await page.getByRole('button', { name: 'Dismiss' }).click();
   await shows(page, 'Saved');
 });
 
@@ -159,12 +160,12 @@ test('a full quota is the reason, and the changes are saved once there is room',
   setQuotas('1mb');
   try {
     await shopping.getByLabel('Note').fill('kept');
-    await shows(shopping, 'Refused, 1 unsaved', /quota/);
+    await shows(shopping, 'Refused, 1 unsaved', FULL);
     await enter(shopping, 'Item', 'milk');
     await shopping.getByRole('button', { name: 'One guest more' }).click();
     await join(queue, 'Ana');
-    await shows(shopping, 'Refused, 3 unsaved', /quota/);
-    await shows(queue, 'Refused, 1 unsaved', /quota/);
+    await shows(shopping, 'Refused, 3 unsaved', FULL);
+    await shows(queue, 'Refused, 1 unsaved', FULL);
   } finally {
     setQuotas('64mb');
   }
@@ -393,7 +394,7 @@ test('all three kinds recover from a refused login, and lose no change to it', a
   assert.equal(await page.evaluate(() => window.sum), 1);
 });
 
-test('a reader is told why its changes are refused, and may write once it has the right', async () => {
+test('a reader is told why its changes are refused, and may write once allowed', async () => {
   await setUsers('reader', 'on >secret ~* &* +@all');
   const page = await openAs('reader');
   await page.has(SAVED, SAVED, SAVED);

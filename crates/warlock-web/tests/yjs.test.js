@@ -266,13 +266,16 @@ test('openDocument moves to another node', async () => {
 
 test('a document with a refused update is saved after a change that removes it', async (t) => {
   const { provider, has } = await openTracked(t, 'deep');
-  const root = provider.doc.getMap();
-  provider.doc.transact(() => range(1010).reduce((map) => map.set('inner', new Y.Map()), root));
+  const root = provider.doc.getMap('values');
+  root.set(
+    'inner',
+    range(1010).reduce((inner) => [inner], []),
+  );
   await assert.rejects(saved(provider), { code: 'not-saved' });
   await has('Refused, 1 unsaved', /^Cannot use deep: the update is malformed/);
   root.set('inner', 'flat');
   await has('Saved');
-  assert.equal((await edit('deep', 2)).doc.getMap().get('inner'), 'flat');
+  assert.equal((await edit('deep', 2)).doc.getMap('values').get('inner'), 'flat');
   provider.disconnect();
   await has('Offline', /disconnected/);
   assert.throws(() => documentStatus(providers.at(-1)), /takes the provider that openDocument/);

@@ -384,7 +384,7 @@ export class App<
   }
 }
 
-/** Returns the error of an `XADD` that has added nothing and may succeed later. Throws any other. */
+/** Returns the error of an `XADD` that has added nothing and may succeed later, or throws. */
 function keepIfRepeatable(error: WarlockError): WarlockError {
   const isOtherStream = error.outcome === 'executed' && error.detail.includes('equal or smaller');
   if (isOtherStream || (isPostponed(error) && error.outcome !== 'unknown')) return error;

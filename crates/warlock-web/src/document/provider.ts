@@ -1,11 +1,15 @@
 /** The parts of y-websocket's `WebsocketProvider` that the package uses. */
 
 import { WarlockError } from '../client/error.js';
+import { utf8 } from '../util.js';
 
 /** The gateway closes a connection with this code plus an HTTP status. */
 const CLOSE_CODES = 4000;
 
-/** What this module uses of a `WebsocketProvider`. */
+/** The gateway cuts the reason of a close after 123 bytes, at the end of a character. */
+const CUT_REASON_BYTES = 120;
+
+/** What `saved` uses of a `WebsocketProvider`. */
 export interface Provider {
   serverUrl: string;
   shouldConnect: boolean;
@@ -45,5 +49,7 @@ export function errorOfClose(event: unknown): WarlockError | undefined {
   const { code = 0, reason = '' } = (event ?? {}) as Partial<CloseEvent>;
   const [, name, detail] = /^(\S+): (.*)/s.exec(reason) ?? [];
   if (code < CLOSE_CODES || name === undefined) return undefined;
-  return new WarlockError(name, detail!, 'not-executed', code - CLOSE_CODES);
+  const isCut = utf8(reason).length >= CUT_REASON_BYTES;
+  const text = isCut ? (/^.*\.(?= )/s.exec(detail!)?.[0] ?? `${detail}...`) : detail!;
+  return new WarlockError(name, text, 'not-executed', code - CLOSE_CODES);
 }

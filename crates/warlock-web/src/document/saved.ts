@@ -13,15 +13,8 @@ const requestsOf = new WeakMap<Provider, Requests>();
 const closeReasons = new WeakMap<Provider, string | undefined>();
 let lastNumber = 0;
 
-/**
- * Resolves when all changes that this client has made so far are on the disks of a majority, with
- * the updates that they build on. It takes any `WebsocketProvider` of a gateway, and waits while
- * that is offline or a quota is full.
- *
- * It fails with `not-saved` if the gateway has refused a change, or if you disconnect or destroy
- * the provider or the document.
- */
-export function saved(provider: Provider): Promise<void> {
+/** Resolves when the gateway has confirmed the changes so far. It implements `saved`. */
+export function confirmation(provider: Provider): Promise<void> {
   const requests = requestsOf.get(provider) ?? listen(provider);
   const number = (lastNumber = (lastNumber + 1) % 2 ** 28);
   return new Promise((resolve, reject) => {

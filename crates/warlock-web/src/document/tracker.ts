@@ -7,7 +7,7 @@ import { inBackground, Listeners, type Timer } from '../util.js';
 import { DocumentConnection } from './connection.js';
 import { UnsavedMark } from './mark.js';
 import type { FullProvider } from './provider.js';
-import { saved } from './saved.js';
+import { confirmation } from './saved.js';
 
 /** The type of message with which the gateway says why it has not stored an update. */
 const DENIED = 2;
@@ -80,6 +80,15 @@ export class DocumentTracker implements StatusSource {
   /** A document keeps refused changes, so it has none to clear. */
   clearDropped(): void {}
 
+  /** Resolves when the changes so far are confirmed, and the status says so. */
+  async saved(): Promise<void> {
+    const made = this.#made;
+    await confirmation(this.provider);
+    [this.#isCurrent, this.#confirmed] = [true, Math.max(made, this.#confirmed)];
+    [this.#error, this.#denial, this.#retryMs] = [undefined, undefined, RETRY_MIN_MS];
+    this.#announce();
+  }
+
   readonly #takeUpdate = (_update: Uint8Array, origin: unknown): void => {
     if (origin === this.provider) return;
     this.#made += 1;
@@ -99,13 +108,10 @@ export class DocumentTracker implements StatusSource {
   #ask(): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
-    const made = this.#made;
-    saved(this.provider).then(
+    this.saved().then(
       () => {
-        [this.#isAsking, this.#isCurrent, this.#confirmed] = [false, true, made];
-        [this.#error, this.#denial, this.#retryMs] = [undefined, undefined, RETRY_MIN_MS];
-        this.#announce();
-        if (this.#made > made) this.#ask();
+        this.#isAsking = false;
+        if (this.#made > this.#confirmed) this.#ask();
       },
       (error: WarlockError) => {
         this.#isAsking = false;

@@ -99,7 +99,7 @@ export class Copy {
     // Without any state, the next visit could not open the object offline.
     if (isFirst) this.save();
     const { refusal, pending } = this.shared;
-    // Kept operations would be executed whenever the cause is gone, long after the page has heard of it.
+    // Kept operations would be executed once the cause is gone, long after the page saw the error.
     if (update.kind === 'refused' && refusal?.isPermanent) {
       [...pending.last.keys()].forEach((client) => this.drop(client, refusal));
     }
