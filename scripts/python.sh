@@ -30,7 +30,7 @@ pip() { "$tools/bin/python" -m pip --quiet --disable-pip-version-check "$@"; }
 
 install_tools() {
     [[ -x $tools/bin/python ]] || python3 -m venv "$tools"
-    pip install mypy==2.5.0 ruff==0.17.8 pytest==9.2.0 redis==8.2.1 hiredis==3.5.0 \
+    pip install mypy==2.5.0 ruff==0.17.9 pytest==9.2.0 redis==8.2.1 hiredis==3.5.0 \
         gevent==26.9.0 eventlet==0.41.4
     # What the builds and tests of the package install later, without a network.
     pip download --dest "$tools/wheels" 'flit_core>=3.11,<5' redis==$OLDEST_REDIS

@@ -10,7 +10,7 @@ mkdir --parents "$clients"
 if [[ ! -x $clients/python/bin/python ]]; then
     python3 -m venv "$clients/python"
 fi
-"$clients/python/bin/python" -m pip install --quiet --disable-pip-version-check redis==8.1.0
+"$clients/python/bin/python" -m pip install --quiet --disable-pip-version-check redis==8.2.1
 # Apart from them, because they bring many libraries.
 for tool in schemathesis generator; do
     if cmp --silent "tests/clients/$tool.pins" "$clients/$tool/pins"; then continue; fi
