@@ -104,7 +104,7 @@ test('a user with patterns sees nothing else, and a revocation ends its stream',
   const views = [
     ['locks/a:lock', 'Held for'],
     ['locks/b:other', 'Permission denied'],
-    ['sessions', 'No session is open'],
+    ['sessions', 'No session to show'],
     ['keys?prefix=a:', 'a:key'],
     ['keys', 'complete: 1 key'],
     ['keys/a:key', 'mine'],

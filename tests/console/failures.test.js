@@ -108,7 +108,7 @@ test('a change of the membership on any node shows its dry run, and names its vi
 test('the stuck lock of the demo is found and freed', async (t) => {
   const [cluster] = await start(t, '--demo');
   const page = await open(browser, cluster.console, 'cluster');
-  await sees(page, 'Long waits for locks');
+  await sees(page, 'Long waits for native locks');
   await page.getByRole('link', { name: 'demo:report' }).first().click();
   await sees(page, 'If the holder hangs, force it to release');
   await press(page, 'Force release: nightly-report');

@@ -257,7 +257,7 @@ test('with many keys and locks and a large value, every reply is small', async (
     [`keys/large?from=${bytes - 3}`, 'end'],
     ['locks', 'The scan has not finished'],
     [`locks?q=job:${job}`, `worker-${job}`],
-    ['sessions', 'No session is open'],
+    ['sessions', 'No session to show'],
   ];
   for (const [view, text] of views) {
     await visit(page, view);

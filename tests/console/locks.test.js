@@ -97,6 +97,7 @@ test('an etcd lock is shown to its user, and is never called free', async (t) =>
   const plain = await openAs(t, 'plain');
   await visit(plain, 'locks/%2Fweb%2Fleader');
   await sees(plain, 'not known whether an etcd client holds');
+  await section('History', plain).getByText('Not known').waitFor();
   await visit(plain, 'locks');
   await sees(plain, 'Only native locks are listed');
   await visit(plain, 'live?q=/web/');

@@ -45,8 +45,8 @@ const owners = () =>
 test('an empty cluster has a text for each empty page', async () => {
   const texts = [
     'survives 1 failure',
-    'No lock is held',
-    'No session is open',
+    'No lock to show',
+    'No session to show',
     'No keys',
     'No change yet',
     'Write latency',

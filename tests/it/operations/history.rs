@@ -203,6 +203,10 @@ fn the_tool_the_route_and_the_metrics_tell_how_each_hold_ended() {
     assert!(String::from_utf8_lossy(&said.stderr).contains("needs a zone"), "{said:?}");
     assert!(refused(node, &[&range[..], &["2019-01-01 00:00:00Z"]].concat()).contains("empty"));
 
+    let granted = format!("{}Z", &lines[lines.len() - 1][..19]);
+    let at_that_second = done(node, &["history", "job", "--since", &granted, "--until", &granted]);
+    assert!(at_that_second.contains("released"), "{at_that_second}");
+
     let mut http = node.gateway();
     let first = http.get("/v1/history?name=job&count=2&until=2999-01-01T00:00:00Z").json();
     let rest =

@@ -30,7 +30,7 @@ pub(crate) struct HistoryRequest {
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) since: Option<String>,
     /// Only the holds that were granted up to this time.
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = time_with_unit)]
     pub(crate) until: Option<String>,
     /// At most so many holds, up to 10000. The default is 50 on a terminal, and otherwise 10000.
     #[arg(long, value_name = "COUNT")]
@@ -44,5 +44,15 @@ fn time(text: &str) -> Result<String, String> {
         Ok(ago) => Ok(ago.as_millis().to_string()),
         Err(why) if !text.contains(['-', ':']) => Err(format!("{why}, or as a date with a zone")),
         Err(_) => text.parse::<Date>().map(|_| text.to_owned()).map_err(str::to_owned),
+    }
+}
+
+/// A number alone may be meant as a Unix time, or as a time of day.
+fn time_with_unit(text: &str) -> Result<String, String> {
+    match text.parse::<f64>() {
+        Ok(_) => {
+            Err("write a duration with its unit, such as 8h, or a date with a zone".to_owned())
+        }
+        Err(_) => time(text),
     }
 }

@@ -127,7 +127,12 @@ async function loadUsers() {
 /** @typedef {Awaited<ReturnType<typeof loadUsers>>[0]} User */
 
 /** @param {string} rules */
-const allOf = (rules) => h('bdi.name', null, shown(rules));
+const allOf = (rules) =>
+  h(
+    'bdi.name',
+    null,
+    rules.split(' ').map((it) => [h('span.rule', null, shown(it)), ' ']),
+  );
 
 /** @param {User[]} all */
 function users(all) {

@@ -83,7 +83,7 @@ function render(overview, waits) {
     summary(overview),
     h('div.stack.trouble', null, problems(overview)),
     waits.length > 0 &&
-      card('Long waits for locks', link('#/locks', 'All locks'), contended(waits)),
+      card('Long waits for native locks', link('#/locks', 'All locks'), contended(waits)),
     figures(overview),
     etcdFigures(overview),
     h(

@@ -6,6 +6,7 @@ import { h, svg } from '../lib/dom.js';
 import { clock, dateTime, duration } from '../lib/format.js';
 import { cursorPager, queried, withQuery } from '../lib/paging.js';
 import { badge, card, empty, link, muted, notice, table, twoLines } from '../lib/parts.js';
+import { isAllowed } from '../lib/rights.js';
 import { address, live } from '../lib/view.js';
 
 /**
@@ -40,17 +41,17 @@ const REASONS = {
 function historyCard(page, words, { title, subject, none, list }) {
   const [until, cursor] = [new Date(queried('until')), queried('older')];
   const hasTime = !isNaN(until.getTime());
-  // The field shows whole seconds, so all of that second belongs to the range.
-  const time = hasTime ? ['UNTIL', new Date(until.getTime() + 999).toISOString()] : [];
+  const time = hasTime ? ['UNTIL', until.toISOString().replace('.000', '')] : [];
   const options = [...time, ...(cursor ? ['CURSOR', cursor] : [])];
-  /** @param {{holds: Hold[], gaps: Gap[], next?: string | null}} history */
-  const render = ({ holds, gaps: all, next = null }) => {
+  /** @param {{holds: Hold[], gaps: Gap[], next?: string | null, hasEtcd: boolean}} history */
+  const render = ({ holds, gaps: all, next = null, hasEtcd }) => {
     const gaps = all.filter((it) => it.reason !== 'count');
-    const isCertain = gaps.length === 0 && next === null;
+    const isCertain = gaps.length === 0 && next === null && hasEtcd;
+    const hidden = hasEtcd ? '' : ' You may not see those of etcd clients.';
     return card(
       title,
       timeForm(hasTime ? until : null),
-      h('p.remark', null, muted(`${subject}, as this node has recorded them; ${ZONE}.`)),
+      h('p.remark', null, muted(`${subject}, as this node has recorded them; ${ZONE}.${hidden}`)),
       gaps.length > 0 && gapNotice(gaps),
       holds.length > 0
         ? list(holds, gaps)
@@ -58,7 +59,10 @@ function historyCard(page, words, { title, subject, none, list }) {
       cursorPager('older', next, 'There may be older holds.'),
     );
   };
-  const load = async () => JSON.parse(await command('LOCK.HISTORY', ...words, ...options));
+  const load = async () => ({
+    ...JSON.parse(await command('LOCK.HISTORY', ...words, ...options)),
+    hasEtcd: await isAllowed('ETCD.LEASE_RO', 'TTL', 0),
+  });
   return live({ ...page, noteFresh() {} }, { every: 2000, load, render });
 }
 
@@ -149,7 +153,13 @@ function timeline(holds, gaps) {
     'div.holds',
     null,
     svg('svg', { height: 8 + 22 * ends.length, role: 'img', 'aria-label': label }, holes, shapes),
-    h('div', null, muted(dateTime(new Date(first))), muted(dateTime(new Date(last)))),
+    h(
+      'div',
+      null,
+      muted(dateTime(new Date(first))),
+      holes.length > 0 && muted('grey: gap'),
+      muted(dateTime(new Date(last))),
+    ),
   );
 }
 
@@ -182,7 +192,7 @@ function gapNotice(gaps) {
     const holds = has('released') ? 'Released holds' : has('lost') ? 'Lost holds' : 'Holds';
     const length = has('short') ? ' of up to a second' : has('long') ? ' of over a second' : '';
     const when = from ? `from ${shown(from)} to ${shown(to)}` : `up to ${shown(to)}`;
-    return h('span.line', null, `${holds}${length} may be missing ${when}. ${REASONS[reason]}`);
+    return h('span.sentence', null, `${holds}${length} may be missing ${when}. ${REASONS[reason]}`);
   };
   const others = [h('code', null, 'warlock-admin history'), ' asks all nodes.'];
   return notice('warn', 'This record has gaps', [gaps.map(line), others]);

@@ -135,7 +135,7 @@ export function livePage({ query, signal, noteFresh }) {
           ? changes(rows)
           : empty(
               'No change yet',
-              'Writes to keys, and grants of locks, appear here as they happen.',
+              'Writes to Redis keys, and grants of native locks, appear here as they happen.',
             ),
         rows.length >= ROWS_MAX &&
           h('footer', null, muted(`Only the newest ${ROWS_MAX} are kept.`)),

@@ -2,7 +2,7 @@
 
 import { readUnlessDenied } from '../lib/api.js';
 import { name, plain } from '../lib/bytes.js';
-import { h } from '../lib/dom.js';
+import { h, update } from '../lib/dom.js';
 import { count, counted, duration } from '../lib/format.js';
 import { offsetPage } from '../lib/paging.js';
 import {
@@ -17,6 +17,7 @@ import {
   notice,
   table,
 } from '../lib/parts.js';
+import { may } from '../lib/rights.js';
 import { address, live, word } from '../lib/view.js';
 import { force, mayForce } from './force.js';
 import { historyOf } from './history.js';
@@ -68,19 +69,26 @@ export function lockPage(page) {
     const info = isShort ? await readUnlessDenied(['LOCK.INFO', lockName]) : undefined;
     return { lock: native, namesake: etcd, unknown, mark: info?.mark };
   };
+  const tools = h('div');
+  /** Live shows only native locks. @param {Lock | undefined} lock */
+  const offerLive = (lock) => {
+    const href = address('live', undefined, { q: lockName });
+    const isOffered = lock && lock.kind !== 'etcd' && may('WARLOCK', 'WATCH', '*');
+    update(tools, isOffered && h('a.button', { href }, 'Watch changes'));
+  };
   return [
-    heading(
-      name(lockName),
-      link('#/locks', 'All locks'),
-      h('a.button', { href: address('live', undefined, { q: lockName }) }, 'Watch changes'),
-    ),
+    heading(name(lockName), link('#/locks', 'All locks'), tools),
     live(page, {
       load,
       every: 600,
-      render: ({ lock, namesake, unknown, mark }) => [
-        h('div.stack.trouble', { 'data-key': 'notes' }, namesakeNotice(namesake), markNotice(mark)),
-        ...(lock && !isFree(lock) ? render(lock, part) : [noHolder(lock, unknown)]),
-      ],
+      render({ lock, namesake, unknown, mark }) {
+        offerLive(lock);
+        const notes = [namesakeNotice(namesake), markNotice(mark)];
+        return [
+          h('div.stack.trouble', { 'data-key': 'notes' }, notes),
+          ...(lock && !isFree(lock) ? render(lock, part) : [noHolder(lock, unknown)]),
+        ];
+      },
     }),
     historyOf(page, lockName),
   ];
@@ -185,7 +193,8 @@ function diagnosis(lock, chain) {
   return notice(tone, title, [
     name(holder.owner),
     ` has held the lock for ${ageOf(holder)}. `,
-    `${end} If the holder hangs, force it to release.`,
+    end,
+    mayForce(lock.name, holder) && ' If the holder hangs, force it to release.',
   ]);
 }
 

@@ -173,8 +173,8 @@ function none(filter, from, next) {
   if (filter) {
     return empty('No held lock matches', 'Type a part of the name, or a pattern such as job:*.');
   }
-  return empty('No lock is held', [
-    'Take one with ',
+  return empty('No lock to show', [
+    'None of the locks that you may see is held. Take one with ',
     h('code', null, 'LOCK.ACQUIRE name owner PX 60000'),
     '. Locks made with SET NX are ',
     link('#/keys', 'keys'),

@@ -51,7 +51,11 @@ export function sessionsPage(page) {
       }),
     ];
   }
-  const hint = ['A client opens one with ', h('code', null, 'SESSION.OPEN'), '.'];
+  const hint = [
+    'A client opens one with ',
+    h('code', null, 'SESSION.OPEN'),
+    '. A user with key patterns sees only its own.',
+  ];
   return [
     heading(
       'Sessions',
@@ -66,7 +70,7 @@ export function sessionsPage(page) {
             muted(`${count(cluster.overview.locks.sessions)}, the oldest first`),
           rows.length > 0
             ? sessions(rows.map((it) => ({ ...it, hasEtcd: hasExtras })))
-            : empty(next || from ? 'None on this page' : 'No session is open', hint),
+            : empty(next || from ? 'None on this page' : 'No session to show', hint),
           cursorPager('from', next),
         ),
     }),
@@ -104,7 +108,8 @@ function closeButton({ id, user, locks }) {
   const holder = locks.find((/** @type {any} */ it) => it.lease && mayForce(it['first-name'], it));
   if (holder) return offer(() => force(holder['first-name'], holder));
   const isForeign = cluster.user !== null && ![cluster.user, 'default'].includes(user);
-  return !isForeign && may('SESSION.CLOSE', 1) && offer(() => close(id));
+  if (!may('SESSION.CLOSE', 1)) return null;
+  return isForeign ? h('small', null, 'only its user can close it') : offer(() => close(id));
 }
 
 /** @param {number} id */
@@ -115,6 +120,8 @@ const close = (id) =>
     async plan() {
       const session = await findSession(`${id}`);
       if (!session) throw new Outdated('The session has ended.');
+      // The history has no place for the reason of an etcd client.
+      const hasReason = session.locks.some((/** @type {any} */ it) => !it.lease);
       const hint = 'The history of its locks shows it.';
       return {
         effect: [
@@ -129,8 +136,8 @@ const close = (id) =>
             'Its locks are released, its waits end, and its keys are deleted.',
           ),
         ],
-        fields: [{ name: 'reason', label: 'Reason', hint, isOptional: true }],
-        async run({ reason }) {
+        fields: hasReason ? [{ name: 'reason', label: 'Reason', hint, isOptional: true }] : [],
+        async run({ reason = '' }) {
           const why = ['closed in the console', reason.trim()].filter(Boolean).join(': ');
           // A session of `default` belongs to everybody only if it was opened without a login.
           const { reply } = await commandWith(['SESSION.CLOSE', id], ['REASON', why]).catch(

@@ -47,9 +47,17 @@ pub(super) async fn run(
     } else if answer.holds.is_empty() && prefix.is_some() && !request.lost {
         text += "a prefix leaves out present holders: see `warlock-admin locks`\n";
     }
+    if answer.holds.is_empty() && is_etcd_hidden(client).await {
+        text += "this user may not see the holds of etcd clients: it needs +etcd.lease_ro\n";
+    }
     text.extend(below.into_iter().map(note));
     output.show(&answer, &text);
     Ok(())
+}
+
+async fn is_etcd_hidden(client: &Client) -> bool {
+    let trial = Command::new("WARLOCK").args(["ALLOWED", "ETCD.LEASE_RO", "TTL", "0"]);
+    client.query::<u64>(&trial).await.is_ok_and(|it| it == 0)
 }
 
 /// Merges the answer of the given address with those of all members. One answer is enough, because
@@ -67,18 +75,19 @@ async fn gather(client: &Client, command: &Command, output: &Output) -> Result<A
         }),
         Err(failure) => remark(format!("only one node was asked: {}", escape(&failure.message))),
     }
-    let mut merged = own;
+    let (mut merged, mut notes) = (own, Vec::new());
     for (id, answer) in others.join_all().await {
         merged = match (merged, answer) {
             (Ok(merged), Ok(answer)) => Ok(merged.merge(answer)),
             (Err(_), Ok(answer)) => Ok(answer),
             (merged, Err(failure)) => {
-                remark(format!("n{id} has not given its record: {}", escape(&failure.message)));
+                notes.push(format!("n{id} has not given its record: {}", escape(&failure.message)));
                 merged
             }
         };
     }
-    merged
+    // If all nodes refuse, the request is at fault and no node is.
+    merged.inspect(|_| notes.into_iter().for_each(remark))
 }
 
 /// A client of each member.
@@ -143,7 +152,7 @@ fn note(gap: &Gap) -> String {
     let why = match gap.reason {
         GapReason::Away => "no node that answered has a record of that time",
         GapReason::Dropped => "the nodes have dropped them",
-        GapReason::Count => "ask for older holds with --until, or for more with --last",
+        GapReason::Count => "ask for more with --last, or narrow the time with --since and --until",
     };
     format!("gap: {what} may be missing {}: {why}\n", escape(&when))
 }

@@ -51,8 +51,12 @@ fn history(call: &mut Call<'_>) -> Outcome {
                 question.names = Names::Matching(Pattern::parse(name).ok_or(LONG_PATTERN)?);
             }
             () if call.args.takes("LOST") => question.is_lost = true,
-            () if call.args.takes("SINCE") => question.since_ms = time(call.args.next()?, date_ms)?,
-            () if call.args.takes("UNTIL") => question.until_ms = time(call.args.next()?, date_ms)?,
+            () if call.args.takes("SINCE") => {
+                question.since_ms = time(call.args.next()?, date_ms)?[0]
+            }
+            () if call.args.takes("UNTIL") => {
+                question.until_ms = time(call.args.next()?, date_ms)?[1]
+            }
             () if call.args.takes("COUNT") => {
                 let count = usize::try_from(positive(call.args.next_integer()?)?);
                 question.count = count.unwrap_or(usize::MAX).min(HISTORY_COUNT_MAX);
@@ -81,13 +85,15 @@ fn history(call: &mut Call<'_>) -> Outcome {
     json(&answer, call)
 }
 
-/// Parses a date, or a number of milliseconds before `now_ms`.
-fn time(text: &[u8], now_ms: u64) -> Result<u64, CommandError> {
+/// Parses a date, or a number of milliseconds before `now_ms`. Returns its first and its last
+/// millisecond, because a date without a fraction stands for a whole second.
+fn time(text: &[u8], now_ms: u64) -> Result<[u64; 2], CommandError> {
     if let Some(ago_ms) = decimal::parse(text) {
-        return Ok(now_ms.saturating_sub(positive(ago_ms)?));
+        return Ok([now_ms.saturating_sub(positive(ago_ms)?); 2]);
     }
     let date = String::from_utf8_lossy(text).parse();
-    date.map(|Date(micros)| micros / 1000).map_err(|why| format!("ERR invalid date: {why}").into())
+    let Date(micros) = date.map_err(|why| format!("ERR invalid date: {why}"))?;
+    Ok([micros / 1000, micros / 1000 + if text.contains(&b'.') { 0 } else { 999 }])
 }
 
 fn positive(number: i64) -> Result<u64, CommandError> {
