@@ -121,16 +121,19 @@ impl MachineFiles {
 fn renamed_redis_data(data_dir: &Path) -> Option<PathBuf> {
     let entries = |it: &Path| fs::read_dir(it).into_iter().flatten().flatten().map(|it| it.path());
     let ends_in = |path: &Path, ending: &str| path.extension().is_some_and(|it| it == ending);
-    let has_head = |path: &Path| {
-        let mut head = Vec::new();
-        let read = fs::File::open(path).and_then(|it| it.take(32).read_to_end(&mut head));
-        read.is_ok() && REDIS_HEADS.iter().any(|it| head.starts_with(it))
-    };
     let is_of_redis = |path: &PathBuf| match path.is_file() {
-        true => ends_in(path, "rdb") || ends_in(path, "aof") || has_head(path),
+        true => ends_in(path, "rdb") || ends_in(path, "aof") || has_redis_head(path),
         false => entries(path).any(|it| ends_in(&it, "aof")),
     };
     entries(data_dir).filter(is_of_redis).min()
+}
+
+/// Whether a file begins like an RDB file or an AOF.
+#[must_use]
+pub fn has_redis_head(path: &Path) -> bool {
+    let mut head = Vec::new();
+    let read = fs::File::open(path).and_then(|it| it.take(32).read_to_end(&mut head));
+    read.is_ok() && REDIS_HEADS.iter().any(|it| head.starts_with(it))
 }
 
 /// The address to join that is recorded in `data_dir`.

@@ -243,7 +243,7 @@ impl Report {
                          since:\n";
                 text += &self.left_over.lines();
                 text += "empty the cluster with FLUSHALL and FUNCTION FLUSH, and import again. If \
-                         they are the cluster's own, first delete only the key \
+                         some are the cluster's own, delete the others instead, and then the key \
                          warlock-admin:import in database 15\n";
             }
         }

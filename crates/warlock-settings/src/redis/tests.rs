@@ -291,6 +291,20 @@ fn a_translation_keeps_the_protection_and_shows_no_password() {
 }
 
 #[test]
+fn a_password_that_redis_may_ignore_needs_a_decision() {
+    for (users, is_undecided) in [
+        ("aclfile /etc/users.acl", true),
+        ("user default on >new ~* &* +@all", true),
+        ("user default on >old ~* &* +@all", false),
+        ("user app on >new", false),
+    ] {
+        let toml = translated(&format!("requirepass old\n{users}")).unwrap().toml;
+        let undecided = toml.split_once("[undecided]").unwrap_or_default().1;
+        assert_eq!(undecided.contains("requirepass"), is_undecided, "{toml}");
+    }
+}
+
+#[test]
 fn what_cannot_be_translated_is_located() {
     for (text, expected) in [
         ("port 1\nmaxmemory 512", "/etc/redis.conf:2: backend.memory_max = \"512\": "),

@@ -72,7 +72,8 @@ pub fn translate(path: &Path, text: &str, includes: Includes) -> Result<Translat
     draft.complete();
     draft.client_certificates(&directives);
     let values = draft.checked()?;
-    let lost = protections::lost(&directives);
+    let mut lost = protections::lost(&directives);
+    lost.extend(draft.revived_password(&directives));
     let is_lost = |text: &String| lost.iter().any(|it| text.starts_with(&heading(it)));
     draft.differences.retain(|it| !is_lost(it));
     for names in draft.ignored.values_mut() {
@@ -215,6 +216,20 @@ impl Draft {
         }
     }
 
+    /// Redis ignores `requirepass` where its users define `default`. A node accepts both passwords.
+    fn revived_password(&self, directives: &[Directive]) -> Option<Problem> {
+        const COMPLAINT: &str = "Redis ignores it if the users define default, and a node accepts \
+                                 both passwords. Delete security.password unless clients use it";
+        let given = |key| self.entries.get(key).filter(|it| !it.value.is_empty());
+        let may_define_default = |it: &Directive| {
+            it.name == "aclfile"
+                || (it.name == "user" && it.words.first().is_some_and(|name| name == b"default"))
+        };
+        given(USERS_FILE).filter(|_| directives.iter().any(may_define_default))?;
+        let place = given(PASSWORD)?.place.clone();
+        Some(Problem::new(place, "requirepass".into(), COMPLAINT.into()))
+    }
+
     /// Redis demands a certificate of each TLS client unless it is told otherwise. A server that
     /// has no other guard must not become open.
     fn client_certificates(&mut self, directives: &[Directive]) {
@@ -240,7 +255,7 @@ impl Draft {
         self.set("node_id", "1".into(), &Place::Default, "");
         self.set("cluster.start", "bootstrap".into(), &Place::Default, "a cluster of one node");
         let Some(dir) = self.entries.get_mut("data_dir") else { return };
-        dir.comment = "dir; `warlock-admin import` loads its dump.rdb".to_owned();
+        dir.comment = "dir; `warlock-admin import` loads its data".to_owned();
         // Redis opens its files from there.
         let dir = dir.value.clone();
         for (key, entry) in &mut self.entries {

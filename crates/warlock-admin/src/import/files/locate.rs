@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use warlock_rdb::{Error, read_file};
+use warlock_settings::files::has_redis_head;
 
 use super::manifest::Manifest;
 use super::packing::{Content, or_gz, without_gz};
@@ -94,6 +95,7 @@ fn in_directory(directory: &Path) -> Result<Located, Failure> {
         logs.retain(is_plain);
         snapshots.retain(is_plain);
     }
+    snapshots.extend(newer_under_other_names(&entries, &[&logs[..], &snapshots].concat()));
     match (&logs[..], &snapshots[..]) {
         ([only], []) | ([], [only]) => Located::of(only),
         ([log], [snapshot]) => Ok(later(Located::of(log)?, Located::of(snapshot)?)),
@@ -108,6 +110,16 @@ fn in_directory(directory: &Path) -> Result<Located, Failure> {
             Err(unfit(message, "Name the one to import."))
         }
     }
+}
+
+/// The files of Redis that have no usual extension, and were written after all `known` sources.
+/// `dbfilename` may have changed, which leaves an outdated `dump.rdb` behind.
+fn newer_under_other_names(entries: &[PathBuf], known: &[PathBuf]) -> Vec<PathBuf> {
+    let written = |path: &PathBuf| Located::of(path).ok().and_then(|it| it.written());
+    let newest = known.iter().filter_map(written).max();
+    let is_usual = |file: &PathBuf| ["rdb", "aof"].iter().any(|it| has_extension(file, it));
+    let others = entries.iter().filter(|it| it.is_file() && !is_usual(it) && has_redis_head(it));
+    others.filter(|it| written(it) > newest).cloned().collect()
 }
 
 /// The AOF, unless the snapshot began after its last write: `appendonly` may be off by now.

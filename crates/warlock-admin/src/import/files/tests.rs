@@ -138,6 +138,18 @@ fn a_directory_gives_its_most_recent_data() {
 }
 
 #[test]
+fn a_snapshot_under_any_name_is_found_unless_it_is_older() {
+    let data = Data(TempDir::new().unwrap());
+    data.write("cache.db", DUMP, 110);
+    data.write("redis.log", b"text", 130);
+    assert_eq!(data.read(""), "dump");
+    data.write("dump.rdb", DUMP, 101);
+    assert!(data.read("").contains("several sources"));
+    data.write("dump.rdb", DUMP, 120);
+    assert_eq!(data.read(""), "dump");
+}
+
+#[test]
 fn a_single_file_holds_rdb_data_or_commands_or_both() {
     let data = Data(TempDir::new().unwrap());
     let command = b"*1\r\n$3\r\nONE\r\n";
