@@ -41,7 +41,6 @@ admin() { "$programs/warlock-admin" --addr "$POD_NETWORK.11:6379" "$@"; }
 
 # Once the others see that the first disk is full.
 is_last_node_needed() {
-    admin exec SET page "$(printf '%100000s' x)" &>/dev/null || true
     [[ $(admin --json check n3) == *'"can_stop":false'*'disk full on n1'* ]]
 }
 
@@ -81,14 +80,17 @@ check_faults() {
     kube delete limitrange own
 
     echo "chart: nor while the disk of a ready pod is full"
-    mount --options "remount,size=$(df --output=used "$live/volume-0" | tail -1 | xargs)k" \
-        "$live/volume-0"
+    # The disk must stay full when its node restarts. A node would adapt its reserve to a smaller
+    # volume, and a restart can free a little space.
+    cat /dev/zero >"$live/volume-0/filler" 2>/dev/null || true
+    admin exec SETRANGE page 8000000 x >/dev/null
     await "check --can-stop refuses" is_last_node_needed
     all_run third || fail "the pod with the full disk is not ready"
     begin fourth
     hold "replacing the pod warlock-0" warlock-0
     admin exec SET lock holder || give_up "the cluster takes no writes"
-    mount --options remount,size=1g "$live/volume-0"
+    rm "$live/volume-0/filler"
+    admin exec DEL page >/dev/null
     finish "warlock-0 warlock-1 warlock-2"
 }
 
