@@ -134,6 +134,22 @@ test('a queue whose key gets another type says so, and recovers after the repair
   await shows(page, 'Saved');
 });
 
+test('a note and a queue notice that an older copy has replaced their keys', async () => {
+  const [shopping, queue] = [await open('shopping'), await open('queue')];
+  const writeNote = async (text) => {
+    await shopping.getByLabel('Note').fill(text);
+    await eventually(async () => assert.equal(await storedNote(), text));
+  };
+  await writeNote('first');
+  for (const key of [NOTE, CALLS]) await cluster.ask(`COPY ${key} older:${key}`);
+  await writeNote('first, second');
+  await join(queue, 'Ana');
+  await queue.getByText('You are number 1.').waitFor();
+  for (const key of [NOTE, CALLS]) await cluster.ask(`RENAME older:${key} ${key}`);
+  await queue.getByText('Nobody is waiting.').waitFor();
+  await eventually(async () => assert.equal(await storedNote(), 'first, second'));
+});
+
 test('a page that loads with a broken counter uses its other objects, and recovers', async () => {
   await cluster.ask(`SET ${GUESTS} abc`);
   const page = await visit(browser, appUrl(cluster.gateway(1), 'shopping'));

@@ -45,7 +45,11 @@ async fn follow(socket: &mut Socket, mut tail: Tail) -> Result<Infallible, End> 
             Turn::News(_) => {
                 let Page { entries, is_last, is_gone } = tail.page(&mut interest).await?;
                 if is_gone {
-                    return Err(Problem::new(HttpError::NotFound, "the stream was deleted").into());
+                    return Err(Problem::new(
+                        HttpError::NotFound,
+                        "the stream was deleted or replaced",
+                    )
+                    .into());
                 } else if !entries.is_empty() {
                     let entries = entries.iter().map(encode).collect();
                     socket.send_json(&Outgoing::Entries { entries }).await?;

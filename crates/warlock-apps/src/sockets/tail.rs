@@ -14,6 +14,8 @@ pub(crate) struct Tail {
     pub(crate) key: Bytes,
     /// The id of the last entry that was read.
     position: Option<Bytes>,
+    /// The position is that of an entry, and not one that the client has named.
+    has_read: bool,
     /// How many entries to ask for, so that they about fill a page.
     count: usize,
 }
@@ -28,13 +30,13 @@ pub(crate) struct Page {
     pub(crate) entries: Vec<Entry>,
     /// The stream had no more.
     pub(crate) is_last: bool,
-    /// The stream whose entries were read before no longer exists.
+    /// The stream whose entries were read before no longer exists, or has lost its newest entries.
     pub(crate) is_gone: bool,
 }
 
 impl Tail {
     pub(crate) const fn new(key: Bytes, position: Option<Bytes>) -> Self {
-        Self { key, position, count: FIRST_COUNT }
+        Self { key, position, has_read: false, count: FIRST_COUNT }
     }
 
     pub(crate) const fn has_begun(&self) -> bool {
@@ -61,14 +63,24 @@ impl Tail {
         let entries: Vec<_> =
             entries.map(Entry::of).collect::<Option<_>>().ok_or_else(unexpected)?;
         let is_gone = self.has_begun() && exists.into_result()?.as_integer() == Some(0);
+        let is_gone = is_gone || (entries.is_empty() && self.is_rewound(interest).await?);
         let is_last = entries.len() < self.count;
         if let Some(last) = entries.last() {
             let mean = entries.iter().map(Entry::bytes).sum::<usize>() / entries.len();
             self.count =
                 (STREAM_PAGE_BYTES / mean).clamp(2, STREAM_PAGE_ENTRIES.min(4 * self.count));
-            self.position = Some(last.id.clone());
+            (self.position, self.has_read) = (Some(last.id.clone()), true);
         }
         Ok(Page { entries, is_last, is_gone })
+    }
+
+    /// Whether the stream ends before the last entry that was read, as when an older copy has
+    /// replaced it.
+    async fn is_rewound(&self, interest: &mut Interest) -> Result<bool, Problem> {
+        let Some(id) = self.position.as_ref().filter(|_| self.has_read) else { return Ok(false) };
+        let rest = Command::new("XRANGE").arg(&self.key).arg(id).args(["+", "COUNT", "1"]);
+        let reply = interest.read(&self.key, &[rest]).await?.pop();
+        Ok(reply.and_then(Reply::into_array).is_some_and(|it| it.is_empty()))
     }
 }
 
