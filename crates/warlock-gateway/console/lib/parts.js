@@ -95,10 +95,11 @@ export const link = (href, text) => h('a', { href }, text);
 /**
  * @param {string} text
  * @param {() => unknown} onclick
- * @param {{label?: string, kind?: string}} [options] A label that names what it acts on.
+ * @param {{label?: string, kind?: string, key?: string}} [options] A label that names what it acts
+ *   on. With a label or a key, the element keeps its action when other buttons appear beside it.
  */
-export const button = (text, onclick, { label, kind = '' } = {}) =>
-  h(`button.${kind}`, { type: 'button', onclick, 'aria-label': label }, text);
+export const button = (text, onclick, { label, kind = '', key = label } = {}) =>
+  h(`button.${kind}`, { type: 'button', onclick, 'aria-label': label, 'data-key': key }, text);
 
 /**
  * A table, which becomes a list of cards on a narrow screen.

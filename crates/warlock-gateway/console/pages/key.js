@@ -98,10 +98,13 @@ function render(seen, as, from, at) {
         it === format,
       ]),
     ),
-    isWhole && mayWrite(seen, ['SET', '']) && button('Edit', () => editString(seen)),
-    isWhole && button('Download', () => download(page.text ?? '')),
-    mayWrite(seen, ['PEXPIRE', 1]) && button('Expire', () => expire(seen)),
-    mayWrite(seen, ['DEL']) && button('Delete', () => deleteKey(seen), { kind: 'danger' }),
+    isWhole &&
+      mayWrite(seen, ['SET', '']) &&
+      button('Edit', () => editString(seen), { key: 'edit' }),
+    isWhole && button('Download', () => download(page.text ?? ''), { key: 'download' }),
+    mayWrite(seen, ['PEXPIRE', 1]) && button('Expire', () => expire(seen), { key: 'expire' }),
+    mayWrite(seen, ['DEL']) &&
+      button('Delete', () => deleteKey(seen), { kind: 'danger', key: 'delete' }),
   ];
   return [
     tiles([
