@@ -329,6 +329,7 @@ impl Job<'_> {
             }
             let released = self.deadlines.release_all(&mut self.writer, self.progress);
             result = result.and(released).and_then(|()| {
+                self.libraries.refuse_losses(&mut self.writer)?;
                 let is_exact = !self.has_leftovers()?;
                 self.writer.finish(is_exact)
             });

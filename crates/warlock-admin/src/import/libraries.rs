@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use warlock_errors::ErrorCode;
 use warlock_resp::Value;
+use warlock_resp::text::escape;
 
 use super::connection::{bytes, named};
 use super::endpoint::Endpoint;
@@ -33,6 +35,7 @@ pub(crate) fn list(side: &mut dyn Endpoint) -> Result<Result<Codes, String>, Fai
 }
 
 /// The libraries of the cluster.
+#[derive(Default)]
 pub(super) struct Libraries {
     /// Those that it had before the import.
     own: Codes,
@@ -40,13 +43,15 @@ pub(super) struct Libraries {
     copied: Codes,
     /// The names of the function libraries that the source has loaded.
     loaded: BTreeSet<Vec<u8>>,
+    /// The names of the loaded libraries that the source cannot have deleted since.
+    expected: BTreeSet<Vec<u8>>,
     may_replace: bool,
 }
 
 impl Libraries {
     pub(super) fn of(cluster: &mut dyn Endpoint, may_replace: bool) -> Result<Self, Failure> {
         let own = list(cluster)?.map_err(|text| super::refusal("FUNCTION LIST", &text))?;
-        Ok(Self { own, copied: Codes::new(), loaded: BTreeSet::new(), may_replace })
+        Ok(Self { own, may_replace, ..Self::default() })
     }
 
     /// Loads a library of a copy. Each shard of a Redis Cluster has its own, usually the same.
@@ -69,13 +74,32 @@ impl Libraries {
             writer.skipped.note(reason, "", 0, name);
         } else if subcommand == b"LOAD" {
             self.loaded.insert(name(last).to_vec());
+            self.expected.insert(name(last).to_vec());
             let words = [b"FUNCTION", &b"LOAD"[..], b"REPLACE", last];
             writer.push(0, Purpose::Write, words.into_iter());
         } else {
+            self.expected.retain(|it| subcommand == b"DELETE" && it != last);
             // Nothing is lost if a library is gone already, as after another shard's `DELETE`.
             let purpose = if subcommand == b"DELETE" { Purpose::Message } else { Purpose::Write };
             writer.push(0, purpose, words.iter().copied());
         }
+    }
+
+    /// Fails if another client has deleted a library of the source.
+    pub(super) fn refuse_losses(&self, writer: &mut Writer) -> Result<(), Failure> {
+        writer.flush()?;
+        // The summary already names a library that the cluster has refused.
+        let were_loaded = writer.skipped.all(|_, detail| !detail.starts_with("FUNCTION"));
+        if self.expected.is_empty() || !were_loaded {
+            return Ok(());
+        }
+        let present = Self::of(&mut writer.cluster, self.may_replace)?.own;
+        let Some(lost) = self.expected.iter().find(|it| !present.contains_key(*it)) else {
+            return Ok(());
+        };
+        let message = format!("another client has deleted the function library {}", escape(lost));
+        Err(Failure::new(ErrorCode::ImportFailed, message)
+            .advise("Stop that client, and import again."))
     }
 
     /// Names the libraries that the cluster had before the import, still has, and the source lacks.
@@ -143,8 +167,7 @@ mod tests {
         ] {
             for (may_replace, expected) in [(false, plain), (true, replacing)] {
                 let own = [(b"own".to_vec(), code.into())].into();
-                let libraries =
-                    Libraries { own, copied: [].into(), loaded: [].into(), may_replace };
+                let libraries = Libraries { own, may_replace, ..Libraries::default() };
                 let found = libraries.objection(subcommand.as_bytes(), last.as_bytes());
                 assert_eq!(found.map(|(reason, _)| reason), expected, "{subcommand} {last}");
             }

@@ -111,6 +111,25 @@ fn a_flush_or_swap_of_an_imported_database_fails_the_import_unless_the_source_ma
 }
 
 #[test]
+fn a_deleted_function_library_fails_the_import_unless_the_source_deleted_it() {
+    const LIBRARY: &str = "#!lua name=mine\nredis.register_function('f', function() end)";
+    needs!("redis-server");
+    let cluster = Cluster::builder().nodes(1).start();
+    let mut redis = Redis::start(&cluster, &[]);
+    for (is_foreign, code) in [(false, 0), (true, 4)] {
+        redis.client.text(&["FUNCTION", "LOAD", LIBRARY]);
+        let follower = level(&cluster, &redis, &[]);
+        match is_foreign {
+            true => drop(cluster.node(1).connect().ok(&["FUNCTION", "FLUSH"])),
+            false => redis.run("FUNCTION DELETE mine"),
+        }
+        follower.signal(Signal::INT);
+        let finished = follower.finish();
+        assert_eq!(finished.code, Some(code), "{}", finished.log);
+    }
+}
+
+#[test]
 fn a_backup_of_an_unfinished_import_is_reported_and_displaces_no_other() {
     needs!("redis-server");
     let mut cluster = Cluster::start();

@@ -52,10 +52,10 @@ fn history(call: &mut Call<'_>) -> Outcome {
             }
             () if call.args.takes("LOST") => question.is_lost = true,
             () if call.args.takes("SINCE") => {
-                question.since_ms = time(call.args.next()?, date_ms)?[0]
+                question.since_ms = time(call.args.next()?, date_ms)?[0];
             }
             () if call.args.takes("UNTIL") => {
-                question.until_ms = time(call.args.next()?, date_ms)?[1]
+                question.until_ms = time(call.args.next()?, date_ms)?[1];
             }
             () if call.args.takes("COUNT") => {
                 let count = usize::try_from(positive(call.args.next_integer()?)?);
