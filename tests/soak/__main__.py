@@ -9,9 +9,9 @@ from pathlib import Path
 from harness import WARLOCKD
 from harness.processes import run
 
-from . import page
-from .alerts import OF_ONE_EVENT, Prometheus, wait_until_off
-from .cluster import CLUSTER, OLD, USUAL_MASTER, found, restore
+from . import archive, page
+from .alerts import NO_ARCHIVER, OF_ONE_EVENT, Prometheus, wait_until_off
+from .cluster import CLUSTER, OLD, USUAL_MASTER, found
 from .etcd_clients import Kubernetes, Patroni
 from .events import Events
 from .options import Options, parse
@@ -67,8 +67,9 @@ def finish(recorder: Recorder) -> None:
 
 def resume_after_restore(recorder: Recorder) -> None:
     """Each program compares what it finds with what was acknowledged to it before."""
+    PROMETHEUS.expected.add(NO_ARCHIVER)
     with PROMETHEUS.without_majority():
-        restore()
+        archive.restore()
     programs = [it for it in recorder.programs if it.can_resume]
     for program in programs:
         program.start()

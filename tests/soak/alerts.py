@@ -31,6 +31,7 @@ OF_ONE_EVENT = {
     "WarlockNodeNotScraped",
 }
 NO_MASTER = "WarlockNoMaster"
+NO_ARCHIVER = "WarlockArchiveMissing"
 # These count over several events, and must end after the last one.
 OF_MANY_EVENTS = {"WarlockFrequentFailovers", "WarlockLocksLost", "WarlockUnknownOutcomes"}
 # The disk of the machine is shared with whatever else runs there.

@@ -34,6 +34,12 @@ def settings_file(machine: int) -> Path:
     return Path(f"m{machine}/etc/warlock/warlock.toml")
 
 
+def on_machine(machine: int) -> tuple[str, str]:
+    """The program and the arguments that run a command as root of a machine."""
+    ip, *enter = NETWORK.enter(machine)
+    return ip, f"{' '.join(enter)} env _WARLOCK_MACHINE={Path.cwd()}/m{machine}"
+
+
 class Machines(Nodes):
     """Nodes from `init` and `join`, without systemd. The directory m1 stands in for / on m1."""
 
@@ -47,10 +53,9 @@ class Machines(Nodes):
 
     def admin(self, arguments: str, machine: int = USUAL_MASTER) -> str:
         """Runs the command as root of a machine."""
-        ip, *enter = NETWORK.enter(machine)
-        stand_in = f"_WARLOCK_MACHINE={Path.cwd()}/m{machine}"
-        tool = f"env {stand_in} {self.program.with_name(ADMIN.name)} --timeout=1m"
-        return run(ip, f"{' '.join(enter)} {tool} {arguments}")
+        program, words = on_machine(machine)
+        tool = f"{self.program.with_name(ADMIN.name)} --timeout=1m"
+        return run(program, f"{words} {tool} {arguments}")
 
     def enrol(self, machine: int, command: str, backend: str) -> Any:
         """Runs `init` or `join`, edits the settings, and starts the node."""
@@ -109,10 +114,3 @@ def join_again(machine: int, backend: str) -> None:
     admin(f"remove n{CLUSTER.settings[machine]['node_id']}")
     shutil.rmtree(f"m{machine}/var")
     CLUSTER.enrol(machine, f"join {json.loads(admin('--json token create'))['token']}", backend)
-
-
-def restore() -> None:
-    """Replaces the cluster by one from its backup. No client gets a new password or CA."""
-    admin("backup last.backup")
-    stop(*(f"m{it}" for it in MACHINES))
-    CLUSTER.found("--restore last.backup --yes", "--yes")

@@ -11,6 +11,7 @@ from random import Random
 from harness.network import MACHINES
 from harness.processes import PROCESSES, crash
 
+from . import archive
 from .cluster import (
     CLUSTER,
     NETWORK,
@@ -53,6 +54,7 @@ class Events:
 
     def upgrade(self) -> None:
         upgrade()
+        archive.set_up()
         for program in self.programs:
             program.upgrade()
         # It is never reached, but tells the size of the pages from that of all other data.

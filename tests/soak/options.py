@@ -8,8 +8,8 @@ from pathlib import Path
 # A shorter run has too few samples to tell growth from the warm-up.
 MINUTES_MIN = 10
 ABOUT = """Runs real programs on a secured cluster through the events of a year; see
-docs/internals/soak.md. Needs root. WARLOCKD names the program to test, with warlock-admin beside
-it. Exit codes: 0 nothing found, 1 something found, 2 usage, 3 could not run."""
+docs/internals/soak.md. Needs root. WARLOCKD names the program to test, with the other programs
+beside it. Exit codes: 0 nothing found, 1 something found, 2 usage, 3 could not run."""
 
 
 @dataclass
