@@ -1,5 +1,6 @@
 //! The system calls of each library for a section, against their budgets.
 
+use std::cmp::min_by;
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crate::Result;
 use crate::cases::counts::budgeted;
 use crate::driver::{Driver, Tasks};
 use crate::pairs::Plan;
-use crate::report::{Bar, Spread, Unit};
+use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
 use crate::system::warlock::{Warlock, WarlockOptions};
 use crate::trace::Trace;
@@ -23,6 +24,10 @@ const SECTIONS_MIN: u64 = 100;
 
 /// The cheapest round counts, because the others may include one-time work and timers.
 const ROUNDS: usize = 3;
+
+/// A busy machine only adds calls, such as those of Go's scheduler. Rounds therefore continue up to
+/// this number while the budget is not met.
+const ROUNDS_MAX: usize = 12;
 
 /// The compilers, garbage collectors and timers of the JVM and of V8. Their calls depend on the
 /// time that a run takes, and not on its sections, so a busy machine would raise the count.
@@ -49,11 +54,15 @@ pub fn measure(root: &Path, options: &WarlockOptions, _: Plan) -> Result<Vec<Bar
     let mut bars = Vec::new();
     for library in &LIBRARIES {
         let mut driver = library.start("warlock", warlock.nodes()[master].client, Tasks::ONE)?;
-        let rounds = Result::<Vec<_>>::from_iter((0..ROUNDS).map(|_| count(&mut driver, root)))?;
-        let (calls, commonest) =
-            rounds.into_iter().min_by(|a, b| a.0.total_cmp(&b.0)).unwrap_or_default();
         let figure = format!("{LOAD}, {}: system calls", library.name);
-        let (floor, calls) = (budgeted(&figure), Spread::single(calls));
+        let (floor, mut cheapest) = (budgeted(&figure), count(&mut driver, root)?);
+        for round in 1..ROUNDS_MAX {
+            if round >= ROUNDS && !matches!(floor, Floor::AtMost(most) if cheapest.0 > most) {
+                break;
+            }
+            cheapest = min_by(cheapest, count(&mut driver, root)?, |a, b| a.0.total_cmp(&b.0));
+        }
+        let (calls, commonest) = (Spread::single(cheapest.0), cheapest.1);
         let bar = Bar::measured("section-calls", figure, Unit::Count, floor, calls);
         bars.push(bar.on(warlock.description()).remark(commonest));
     }
