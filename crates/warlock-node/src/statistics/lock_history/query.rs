@@ -12,7 +12,7 @@ use super::answer::{Answer, Gap, GapReason, Hold, HoldKind, date};
 use super::cursor::Cursor;
 use super::record::{Head, Notes, Record};
 use super::recording::{Recording, date_of, words_of};
-use super::shelf::Chunk;
+use super::shelf::{Chunk, Shelf};
 use crate::limits::{HISTORY_HIDDEN_MAX, HISTORY_MATCH_WORK, HISTORY_SHORT_MS};
 
 /// What a client wants to know.
@@ -87,10 +87,14 @@ impl<'q> Question<'q> {
 
     /// Adds the newest holds in `chunks` to `page`. If a limit ends the search, it returns the
     /// newest date that it has not searched. A search ends only between two dates.
-    fn search<'a>(&self, chunks: &'a [(u64, Chunk)], page: &mut Page<'a>) -> Option<u64> {
+    fn search<'a>(&self, chunks: &'a [(Chunk, u64)], page: &mut Page<'a>) -> Option<u64> {
         let (mut hidden, mut work, mut last_ms, mut records) = (0, 0, 0, Vec::new());
         let first = self.cursor.as_ref().map(Cursor::key);
-        for (_, chunk) in chunks.iter().rev() {
+        for (chunk, newest_ms) in chunks.iter().rev() {
+            let oldest = page.first_key_value().filter(|_| page.len() > self.count);
+            if *newest_ms < oldest.map_or(self.since_ms, |(key, _)| key.0) {
+                break;
+            }
             records.extend(Record::all_in(chunk).filter(|Record { head, .. }| {
                 head.end.is_some() && head.date_ms >= self.since_ms && self.has_begun(head)
             }));
@@ -137,7 +141,7 @@ impl<'q> Question<'q> {
 impl LockHistory {
     pub(crate) fn answer(&self, question: &Question<'_>, present: &Present<'_>) -> Answer {
         let (kinds, recording) = (HoldKind::asked(question.is_lost), self.0.lock());
-        let shelves = recording.shelves.each_ref().map(|it| it.chunks_from(0));
+        let shelves = recording.shelves.each_ref().map(Shelf::dated_chunks);
         let mut gaps = recording.gaps(kinds, question);
         let name = question.held_name();
         let holders = name.map_or_default(|name| recording.holders(name, present));
@@ -213,11 +217,11 @@ impl Recording {
 }
 
 /// Completes the holds whose grants only an earlier process has seen.
-fn add_grants(found: &mut [Found<'_>], chunks: &[(u64, Chunk)]) {
+fn add_grants(found: &mut [Found<'_>], chunks: &[(Chunk, u64)]) {
     if found.iter().all(|(record, _)| record.head.waited_ms.is_some()) {
         return;
     }
-    let records = chunks.iter().flat_map(|(_, chunk)| Record::all_in(chunk));
+    let records = chunks.iter().flat_map(|(chunk, _)| Record::all_in(chunk));
     let grants = records.filter(|it| it.head.end.is_none());
     // The token of a native lock is unique, so its grant has no name.
     let grants =

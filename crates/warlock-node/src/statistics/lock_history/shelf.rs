@@ -76,6 +76,11 @@ impl Shelf {
         (self.first..).zip(all).filter(|it| it.0 >= first).collect()
     }
 
+    /// All chunks, each with the newest date of its records and of all earlier ones.
+    pub(super) fn dated_chunks(&self) -> Vec<(Chunk, u64)> {
+        self.full.iter().cloned().chain([(Arc::new(self.open.clone()), self.newest_ms)]).collect()
+    }
+
     #[cold]
     fn make_room(&mut self) {
         if !self.open.is_empty() {
