@@ -45,6 +45,7 @@ spec:
             runAsUser: 10001
             seccompProfile:
               type: RuntimeDefault
+          serviceAccountName: "default"
           containers:
             - name: backup
               command:

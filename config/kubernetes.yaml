@@ -112,7 +112,7 @@ spec:
         app.kubernetes.io/instance: warlock
         app.kubernetes.io/name: warlock
       annotations:
-        checksum/nodes: bb757a4507231efc761008fbd6467986ac351666701979fb71f2713bfad74f07
+        checksum/nodes: ed39c52015c42fb0db73372c066268c3e852f08529d7d4d70429e24918aa53a8
     spec:
       terminationGracePeriodSeconds: 1
       automountServiceAccountToken: true
@@ -181,6 +181,7 @@ spec:
         runAsUser: 10001
         seccompProfile:
           type: RuntimeDefault
+      serviceAccountName: "default"
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:

@@ -10,7 +10,8 @@ check_pods() {
     for template in statefulset setup backup backup-binding; do
         pod=$(object $template --set "$values" | tr --squeeze-repeats ' \n' ' ')
         for needed in 'runAsNonRoot: true' 'seccompProfile: type: RuntimeDefault' 'drop: - ALL' \
-            'allowPrivilegeEscalation: false' 'fsGroup: 7' 'name: registry' 'pool: "1"' Exists; do
+            'allowPrivilegeEscalation: false' 'fsGroup: 7' 'name: registry' 'pool: "1"' Exists \
+            serviceAccountName:; do
             [[ $pod == *"$needed"* ]] || fail "the pod of $template.yaml lacks $needed"
         done
     done

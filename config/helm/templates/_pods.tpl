@@ -14,9 +14,8 @@ securityContext:
 {{- with $secrets }}
 imagePullSecrets: {{- toYaml (uniq .) | nindent 2 }}
 {{- end }}
-{{- with include "warlock.serviceAccount" . }}
-serviceAccountName: {{ quote . }}
-{{- end }}
+{{- /* The server would restore a removed name from the deprecated field serviceAccount. */}}
+serviceAccountName: {{ include "warlock.serviceAccount" . | default "default" | quote }}
 {{- if eq (toString $values.automountServiceAccountToken) "false" }}
 automountServiceAccountToken: false
 {{- end }}
