@@ -89,6 +89,26 @@ fn a_second_address_of_the_user_may_renew_without_a_token() {
 }
 
 #[test]
+fn a_proxy_renews_a_lease_without_a_user_once_a_user_of_its_keys_has_logged_in_there() {
+    let cluster = builder().nodes(1).start();
+    let (node, stranger) = (cluster.node(1), Etcd::of(cluster.node(1)));
+    let id = stranger.grant();
+    stranger.ok("Put", json!({"key": "app/lock", "lease": id}));
+    for name in ["app", "other"] {
+        command(node, &format!("ACL SETUSER {name} on >secret ~{name}/* +@etcd"));
+    }
+    node.connect().ok(&["CONFIG", "SET", "requirepass", "secret"]);
+    let proxy = stranger.elsewhere();
+    let renew = |client: &Etcd| {
+        client.call("LeaseKeepAlive", json!({"ID": id})).map(|it| it["TTL"].clone())
+    };
+    proxy.log_in("other");
+    assert_eq!(renew(&proxy), Err(NO_USER.to_owned()));
+    proxy.log_in("app");
+    assert_eq!([&proxy, &stranger].map(renew), [Ok(json!(3600)), Err(NO_USER.to_owned())]);
+}
+
+#[test]
 fn a_lease_outlasts_a_longer_loss_of_the_majority() {
     const TTL: Duration = Duration::from_secs(8);
     let mut cluster = builder().start();

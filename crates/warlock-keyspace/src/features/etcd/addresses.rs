@@ -40,6 +40,18 @@ pub fn has(scope: &mut Scope<'_>, user: User, address: &[u8]) -> Outcome<bool> {
     })
 }
 
+/// The users who have logged in at an address.
+pub fn users_at(scope: &mut Scope<'_>, address: &[u8]) -> Outcome<Vec<User>> {
+    let user_in = |field: &[u8]| {
+        let (user, _) = field.split_first_chunk().filter(|(_, at)| *at == address)?;
+        u64::from_be_bytes(*user).try_into().ok().map(User)
+    };
+    scope.within(PARTS, |scope| {
+        let logins = scope.view::<Hash<'_>>(scope.key(ETCD_ADDRESSES.as_bytes()))?;
+        Ok(logins.iter().flat_map(Hash::iter).filter_map(|(field, _)| user_in(field)).collect())
+    })
+}
+
 fn field(user: User, address: &[u8]) -> Vec<u8> {
     [&(user.0 as u64).to_be_bytes(), address].concat()
 }

@@ -31,7 +31,7 @@ const ASKED_TTL_MAX: i64 = 9_000_000_000;
 pub enum Lessee {
     /// There is no such lease.
     Nobody,
-    /// This user was granted it, and has logged in at that address.
+    /// This user may use the lease, and has logged in at that address.
     User(User),
     /// The address has no right to it.
     Other,
@@ -97,9 +97,27 @@ pub fn lessee(scope: &mut Scope<'_>, id: i64, address: &[u8]) -> Outcome<Lessee>
         Some((user, at)) if at == address || addresses::has(scope, user, address)? => {
             Lessee::User(user)
         }
-        None if space.lease(id).is_none() => Lessee::Nobody,
-        Some(_) | None => Lessee::Other,
+        Some(_) => Lessee::Other,
+        None => match space.session_of(id) {
+            Some(number) => sharer(scope, number, address)?.map_or(Lessee::Other, Lessee::User),
+            None => Lessee::Nobody,
+        },
     })
+}
+
+/// If the session of a lease has no user, a user at `address` who has the right to all its keys.
+fn sharer(scope: &mut Scope<'_>, number: u64, address: &[u8]) -> Outcome<Option<User>> {
+    let session = Locks::with(scope, |locks| locks.sessions().record(number))?;
+    let Some(session) = session.filter(|it| it.user == User::ANONYMOUS) else { return Ok(None) };
+    let access = scope.shared.security.access();
+    for user in addresses::users_at(scope, address)? {
+        if let Ok(account) = access.users.acting(user)
+            && may_end(scope, (number, &session.name), account)?
+        {
+            return Ok(Some(user));
+        }
+    }
+    Ok(None)
 }
 
 /// Gives its whole time to live to each lease that was not over at this log time.

@@ -171,6 +171,28 @@ fn each_address_of_a_login_may_renew_the_leases_of_its_user_after_the_token_has_
 }
 
 #[test]
+fn a_lease_without_a_user_is_renewed_for_a_user_at_the_address_who_may_write_its_keys() {
+    let (mut trio, ttl_ms) = (with_users("~/other/* +@etcd"), 1000);
+    for (id, key) in [(1, "/app/a"), (2, "/other/a"), (3, "/neither/a")] {
+        trio.ask(11, &format!("ETCD.LEASE GRANT {id} 60"));
+        txn(&mut trio, &format!("PUT {key} v LEASE {id}"));
+    }
+    let [app, other] = [APP, OTHER].map(|who| trio.user(who));
+    for (key, user) in [([1; 32], app), ([2; 32], other)] {
+        let bearer = Bearer { user, times_off: 0, basis: Basis::Nothing, token: Some(key) };
+        let login = Change::Pass(PassChange::IssueExtensible { key, bearer, ttl_ms });
+        let act = Act { address: "proxy".into(), ..Act::of_node("", vec![login]) };
+        trio.direct(10, Directive::Admin(&act.encode()));
+    }
+    trio.restore();
+    for replica in &trio.replicas {
+        let found = [(1, "proxy"), (2, "proxy"), (3, "proxy"), (1, "elsewhere")]
+            .map(|(id, address)| replica.reader.etcd().lessee(id, address.as_bytes()).unwrap());
+        assert_eq!(found, [Lessee::User(app), Lessee::User(other), Lessee::Other, Lessee::Other]);
+    }
+}
+
+#[test]
 fn an_extension_outlasts_a_snapshot_and_revives_no_token() {
     let (mut trio, key, ttl_ms) = (with_users("+@all"), [1; 32], 1000);
     let bearer =
