@@ -227,8 +227,10 @@ fn a_rotation_ends_only_when_every_node_says_that_nobody_uses_the_old_password()
     cluster.await_company();
     let mut worker = cluster.node(2).connect();
     worker.ok(&["AUTH", "app", &new]);
+    assert_refused(&rotate(&cluster, "app --finish"), "n3: has started");
     for is_changed in [true, false] {
-        assert_eq!(result(&rotate(&cluster, "app --finish"))["changed"], is_changed);
+        let output = rotate(&cluster, "app --finish --unused-for 0s");
+        assert_eq!(result(&output)["changed"], is_changed);
     }
     assert!(reply(&mut worker, &format!("AUTH app {old}")).contains("WRONGPASS"));
 }

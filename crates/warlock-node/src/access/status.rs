@@ -49,6 +49,8 @@ pub(crate) struct Stragglers {
 #[derive(Debug, Serialize)]
 pub(crate) struct PasswordUse {
     pub(crate) node: u16,
+    /// The time since the node has started. It knows no earlier logins.
+    pub(crate) uptime_ms: u64,
     /// The connected clients, followed by the most recent others.
     pub(crate) clients: Vec<PasswordClient>,
 }

@@ -34,6 +34,7 @@ const REPEAT: &str = "Run the same command again to finish.";
 #[derive(Deserialize)]
 struct PasswordUse {
     node: u16,
+    uptime_ms: u64,
     clients: Vec<PasswordClient>,
 }
 
@@ -147,7 +148,7 @@ async fn finish(request: &Rotation, path: &Path, operator: &Operator) -> Result<
     };
     let obstacles = match request.force {
         true => Vec::new(),
-        false => obstacles((name, old), request.unused_for, operator).await?,
+        false => obstacles((name, old), request.unused_for, path, operator).await?,
     };
     if !obstacles.is_empty() {
         let message = format!(
@@ -156,7 +157,8 @@ async fn finish(request: &Rotation, path: &Path, operator: &Operator) -> Result<
         );
         return Err(Failure::new(ErrorCode::ClientsWouldBeLockedOut, message).advise(
             "Make every node reachable. Give each named client the new file, and let it connect \
-             again: restart it, or send `CLIENT KILL USER name`. Or pass --force.",
+             again: restart it, or send `CLIENT KILL USER name`. Wait for the time of --unused-for, \
+             and repeat the command. Or pass --force.",
         ));
     }
     let removal = Command::new("ACL").args(["SETUSER", name, &format!("!{old}")]);
@@ -167,8 +169,12 @@ async fn finish(request: &Rotation, path: &Path, operator: &Operator) -> Result<
 async fn obstacles(
     (name, hash): (&str, &str),
     unused_for: Duration,
+    path: &Path,
     operator: &Operator,
 ) -> Result<Vec<String>, Failure> {
+    // Nodes record the logins with a password from the time that it has a successor.
+    let written = fs::metadata(path).and_then(|it| it.modified()).ok();
+    let period = written.and_then(|it| it.elapsed().ok()).unwrap_or(unused_for).min(unused_for);
     let (status, mut lines) = (operator.status().await?, Vec::new());
     let question = warlock("SECURE").args(["LOGINS", name, hash]);
     let ask = async |client: &Client| -> Result<PasswordUse, Failure> {
@@ -187,7 +193,8 @@ async fn obstacles(
         };
         let found = match answer {
             Ok(answer) if answer.node == node.id => {
-                answer.clients.iter().filter_map(|it| it.describe(unused_for)).collect()
+                let clients = answer.clients.iter().filter_map(|it| it.describe(unused_for));
+                clients.chain(answer.describe_restart(period)).collect()
             }
             Ok(_) => vec!["cannot be asked: its address leads to another node".to_owned()],
             Err(why) => vec![format!("cannot be asked: {why}")],
@@ -216,6 +223,15 @@ async fn silent_holders(
         }
     }
     Ok(lines)
+}
+
+impl PasswordUse {
+    /// Describes the last start of the node, if the node has therefore missed a part of `period`.
+    fn describe_restart(&self, period: Duration) -> Option<String> {
+        let uptime = Duration::from_millis(self.uptime_ms);
+        (uptime < period)
+            .then(|| format!("has started {} s ago, and knows no earlier logins", uptime.as_secs()))
+    }
 }
 
 impl PasswordClient {

@@ -47,5 +47,6 @@ pub(super) fn logins(call: &mut Call<'_>, user: &[u8], hash: &[u8; 32]) -> Outco
     }));
     clients.sort_by_key(|it| it.ago_ms);
     clients.truncate(NAMED_MAX);
-    json(&PasswordUse { node: node.status().local, clients }, call)
+    let uptime_ms = node.now.since(node.front.identity.started).millis();
+    json(&PasswordUse { node: node.status().local, uptime_ms, clients }, call)
 }
