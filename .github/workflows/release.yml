@@ -19,7 +19,7 @@ jobs:
       image: rust:1.100-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/toolchain
       - name: Check that the tag names the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
@@ -37,7 +37,7 @@ jobs:
         run: |
           cp target/wheels/warlock_client-*.whl dist
           scripts/web.sh --pack dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-${{ matrix.architecture }}
           path: dist
@@ -58,8 +58,8 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       ARCHITECTURE: ${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           name: dist-${{ matrix.architecture }}
           path: dist
@@ -80,8 +80,8 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: dist-*
           merge-multiple: true

@@ -14,7 +14,7 @@ jobs:
       # Tests make networks and mounts, and leave orphans that somebody must reap.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests build earlier releases.
           fetch-depth: 0
