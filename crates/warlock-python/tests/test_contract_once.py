@@ -37,6 +37,18 @@ def line_up(stage: Stage, runner: Actor, *waiters: Actor, period: float = PERIOD
     return verdict
 
 
+def await_stream(stage: Stage, name: str) -> None:
+    """Waits until the only waiter has renewed its session a second after it queued. Before its
+    stream is open, a waiter may repeat its request, and a repeat after the run is a new caller."""
+
+    def has_renewed() -> bool:
+        (waiter,) = stage.cluster.waiters(name)
+        session = stage.cluster.call("SESSION.INFO", waiter["session"])
+        return waiter["age"] > session["timeout"] - session["ttl"] + 1000
+
+    eventually(has_renewed)
+
+
 def has_run_once(stage: Stage, actor: Actor) -> bool:
     return isinstance(actor, Admin) or int(stage.cluster.call("GET", actor.name)) == 1
 
@@ -57,7 +69,9 @@ def test_waiters_and_later_callers_skip_until_the_mark_is_cleared(solo: Stage) -
 
 def test_a_waiter_skips_a_run_that_outlasts_its_period(solo: Stage) -> None:
     def one(runner: Actor) -> None:
-        line_up(solo, runner, waiter := waiters[runner], period=0.001).write_text("count")
+        verdict = line_up(solo, runner, waiter := waiters[runner], period=0.001)
+        await_stream(solo, runner.name)
+        verdict.write_text("count")
         assert (runner.job_outcome(), waiter.job_outcome()) == ("ran", "skipped")
         assert has_run_once(solo, runner) and run(solo, waiter, period=0.001) == "ran"
 
