@@ -44,7 +44,7 @@ def await_stream(stage: Stage, name: str) -> None:
     def has_renewed() -> bool:
         (waiter,) = stage.cluster.waiters(name)
         session = stage.cluster.call("SESSION.INFO", waiter["session"])
-        return waiter["age"] > session["timeout"] - session["ttl"] + 1000
+        return bool(waiter["age"] > session["timeout"] - session["ttl"] + 1000)
 
     eventually(has_renewed)
 

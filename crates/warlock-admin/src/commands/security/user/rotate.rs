@@ -157,8 +157,8 @@ async fn finish(request: &Rotation, path: &Path, operator: &Operator) -> Result<
         );
         return Err(Failure::new(ErrorCode::ClientsWouldBeLockedOut, message).advise(
             "Make every node reachable. Give each named client the new file, and let it connect \
-             again: restart it, or send `CLIENT KILL USER name`. Wait for the time of --unused-for, \
-             and repeat the command. Or pass --force.",
+             again: restart it, or send `CLIENT KILL USER name`. Wait for the time of \
+             --unused-for, and repeat the command. Or pass --force.",
         ));
     }
     let removal = Command::new("ACL").args(["SETUSER", name, &format!("!{old}")]);
