@@ -1,6 +1,6 @@
 //! Draws a sample. It fits 80 columns and 24 rows, and uses more if there are.
 //!
-//! Whatever a client or a node has chosen passes through [`plain`].
+//! Every text that a client or a node has chosen passes through [`escape`].
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Constraint::{Fill, Length};
