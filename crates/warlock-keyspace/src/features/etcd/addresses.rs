@@ -1,5 +1,5 @@
-//! The addresses at which users have logged in to the etcd API. Each may renew the leases of its
-//! user without a token, as `etcd grpc-proxy` does (A6).
+//! The addresses at which users have logged in to the etcd API. Each may renew the leases that its
+//! user may use, without a token, as `etcd grpc-proxy` does (A6).
 //!
 //! They are one hidden hash, whose fields are a user and an address, and whose values are the log
 //! time of the last login. They outlast tokens, because a lease may.

@@ -99,25 +99,27 @@ pub fn lessee(scope: &mut Scope<'_>, id: i64, address: &[u8]) -> Outcome<Lessee>
         }
         Some(_) => Lessee::Other,
         None => match space.session_of(id) {
-            Some(number) => sharer(scope, number, address)?.map_or(Lessee::Other, Lessee::User),
+            Some(number) => lessee_without_owner(scope, number, address)?,
             None => Lessee::Nobody,
         },
     })
 }
 
-/// If the session of a lease has no user, a user at `address` who has the right to all its keys.
-fn sharer(scope: &mut Scope<'_>, number: u64, address: &[u8]) -> Outcome<Option<User>> {
+/// A lease without a user is renewed for any user at `address` who has the right to all its keys.
+fn lessee_without_owner(scope: &mut Scope<'_>, number: u64, address: &[u8]) -> Outcome<Lessee> {
     let session = Locks::with(scope, |locks| locks.sessions().record(number))?;
-    let Some(session) = session.filter(|it| it.user == User::ANONYMOUS) else { return Ok(None) };
+    let Some(session) = session.filter(|it| it.user == User::ANONYMOUS) else {
+        return Ok(Lessee::Other);
+    };
     let access = scope.shared.security.access();
     for user in addresses::users_at(scope, address)? {
         if let Ok(account) = access.users.acting(user)
             && may_end(scope, (number, &session.name), account)?
         {
-            return Ok(Some(user));
+            return Ok(Lessee::User(user));
         }
     }
-    Ok(None)
+    Ok(Lessee::Other)
 }
 
 /// Gives its whole time to live to each lease that was not over at this log time.
