@@ -72,8 +72,9 @@ pub(crate) async fn import(
         let mut report = Report::default();
         (job::run(&options, (&addresses, login), timeout, progress, &mut report), report)
     };
-    let follows = |phase| matches!(phase, Phase::CatchingUp | Phase::Level);
-    let (result, report) = supervise(output, follows, job).await.map_err(interrupted)?;
+    // A failure may start the last phase just before the signal for the cut-over arrives.
+    let can_stop = |phase| matches!(phase, Phase::CatchingUp | Phase::Level | Phase::Finishing);
+    let (result, report) = supervise(output, can_stop, job).await.map_err(interrupted)?;
     // The report is useful after a failure too, but JSON output is a single object.
     if result.is_ok() || (report.method.is_some() && !output.json) {
         report.print(output, result.is_ok());

@@ -111,6 +111,32 @@ fn a_flush_or_swap_of_an_imported_database_fails_the_import_unless_the_source_ma
 }
 
 #[test]
+fn the_first_signal_lets_a_failed_import_restore_the_deadlines_and_name_its_failure() {
+    needs!("redis-server");
+    let mut cluster = Cluster::builder().nodes(1).start();
+    let mut redis = Redis::start(&cluster, &[]);
+    redis.run("SET session me EXAT 9999999999");
+    let follower = level(&cluster, &redis, &["--timeout", "2m"]);
+    cluster.nodes[0].pause();
+    redis.run("CLIENT KILL TYPE replica");
+    let reports = || follower.log_text().matches("finishing").count();
+    let await_report = |after| {
+        eventually("the import reports its progress", || {
+            (reports() > after).then_some(()).ok_or_else(|| follower.log_text())
+        });
+    };
+    await_report(0);
+    follower.signal(Signal::INT);
+    await_report(reports());
+    cluster.nodes[0].resume();
+    let finished = follower.finish();
+    assert!(finished.code == Some(4) && !finished.log.contains("interrupted"), "{}", finished.log);
+    assert_eq!(cluster.node(1).connect().text(&["EXPIRETIME", "session"]), "9999999999");
+    let status = operate(cluster.node(1), &["status"]).stdout;
+    assert!(String::from_utf8_lossy(&status).contains("--replace"));
+}
+
+#[test]
 fn a_deleted_function_library_fails_the_import_unless_the_source_deleted_it() {
     const LIBRARY: &str = "#!lua name=mine\nredis.register_function('f', function() end)";
     needs!("redis-server");
